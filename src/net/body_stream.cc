@@ -2,15 +2,13 @@
 
 #include <utility>
 
-#include "base/memory_budget.h"
 #include "base/strings.h"
 #include "net/front_door.h"
 
 namespace kvd::net {
 
-BodyStream::BodyStream(base::Executor& thread, const FrontDoorOptions& options, base::MemoryBudget& memory,
-                       std::function<void()> on_room)
-    : thread_(thread), options_(options), memory_(memory), on_room_(std::move(on_room)) {}
+BodyStream::BodyStream(base::Executor& thread, const FrontDoorOptions& options, std::function<void()> on_room)
+    : thread_(thread), options_(options), on_room_(std::move(on_room)) {}
 
 void BodyStream::Take(size_t count) {
   taken_ += count;
@@ -33,8 +31,6 @@ void BodyStream::LimitIncompleteMessage() {
     return End(absl::ResourceExhaustedError(
         base::StrCat("a message has more than ", options_.max_http_body_bytes, " bytes")));
   }
-  EndIfLarge();
-  if (end_) return;
   const base::Nanos now = thread_.clock().Monotonic();
   if (!incomplete_since_) incomplete_since_ = now;
   const base::Nanos left = *incomplete_since_ + options_.TimeFor(buffer_.size()) - now;
@@ -58,11 +54,6 @@ void BodyStream::End(absl::Status why) {
   }
   end_ = std::move(why);
   Wake();
-}
-
-void BodyStream::EndIfLarge() {
-  if (end_ || bytes().size() <= base::MemoryBudget::kSmallBytes || memory_.HasRoomForLarge()) return;
-  End(absl::ResourceExhaustedError(memory_.Refuse(base::MemoryBudget::Refusal::kRequest)));
 }
 
 void BodyStream::Detach() {

@@ -1,7 +1,7 @@
 // The body of a request that its handler reads while it arrives: a sequence of messages, which may never end.
 //
 // The client is read only a little ahead of the handler. What the handler leaves when it waits for more is an incomplete
-// message. It has the limits of a whole request: its size, its time, and the memory of the member.
+// message. It has the limits of a whole request: its size and its time. The session ends it if it does not fit into the member's memory.
 //
 // Thread: the I/O thread of the connection. Ownership: the session and the handler share it.
 #pragma once
@@ -17,10 +17,6 @@
 #include "base/clock.h"
 #include "base/executor.h"
 
-namespace kvd::base {
-class MemoryBudget;
-}
-
 namespace kvd::net {
 
 struct FrontDoorOptions;
@@ -28,8 +24,7 @@ struct FrontDoorOptions;
 class BodyStream final : public std::enable_shared_from_this<BodyStream> {
  public:
   // `on_room` is called when the handler waits for more. The arguments must be valid until Detach.
-  BodyStream(base::Executor& thread, const FrontDoorOptions& options, base::MemoryBudget& memory,
-             std::function<void()> on_room);
+  BodyStream(base::Executor& thread, const FrontDoorOptions& options, std::function<void()> on_room);
 
   // For the handler.
 
@@ -49,8 +44,6 @@ class BodyStream final : public std::enable_shared_from_this<BodyStream> {
   // These two do nothing after the end. An error drops the bytes.
   void Append(std::string_view more);
   void End(absl::Status why);
-  // Ends the body if it takes much, and memory is short.
-  void EndIfLarge();
   // The response is complete, or the client has left.
   void Detach();
 
@@ -62,7 +55,6 @@ class BodyStream final : public std::enable_shared_from_this<BodyStream> {
 
   base::Executor& thread_;
   const FrontDoorOptions& options_;
-  base::MemoryBudget& memory_;
   std::function<void()> on_room_;
   std::string buffer_;
   size_t taken_ = 0;  // of buffer_

@@ -14,6 +14,10 @@ constexpr std::string_view kHttp2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 constexpr int kReadsPerTurn = 4;
 constexpr size_t kWriteBytesPerTurn = size_t{2} * 1024 * 1024;
 constexpr int kMaxRanges = 64;
+// While memory is short, a connection reads this much at a time, or the second figure if its socket is full. One read
+// can bring a call for every 20 bytes, and even a refused call takes memory until its refusal is sent.
+constexpr size_t kShortReadBytes = size_t{16} << 10;
+constexpr size_t kBlockedReadBytes = 512;
 // Time for the client to read the last bytes before the socket is closed.
 constexpr base::Nanos kLingerTime = std::chrono::seconds(1);
 // The same after each input of a client that sends while it reads. Socket buffers and proxies may hold megabytes for
@@ -21,6 +25,9 @@ constexpr base::Nanos kLingerTime = std::chrono::seconds(1);
 constexpr base::Nanos kReaderSilence = std::chrono::seconds(75);
 // Time to send the queued output after a fatal error.
 constexpr base::Nanos kCloseTime = std::chrono::seconds(5);
+
+// The connections of a thread use one buffer for their output in turn, so that an idle connection has none.
+thread_local OutBuffer spare_output;
 
 }  // namespace
 
@@ -58,15 +65,17 @@ void Connection::WaitReadable() {
 
 void Connection::OnReadable() {
   for (int i = 0; i < kReadsPerTurn; ++i) {
-    if (state_ == State::kClosed || read_ended_) return;
+    if (state_ == State::kClosed || read_ended_ || IsCongested()) return;
     if (!ReadSome()) break;
   }
-  if (session_ == nullptr || !session_->congested(waiting_writable_)) WaitReadable();
+  if (!IsCongested()) WaitReadable();
 }
 
 // Returns false if there is nothing more to read for now.
 bool Connection::ReadSome() {
-  IoResult result = transport_->Read(thread_.read_buffer(), IoThread::kReadBufferBytes);
+  size_t most = IoThread::kReadBufferBytes;
+  if (memory_.IsShort()) most = waiting_writable_ ? kBlockedReadBytes : kShortReadBytes;
+  IoResult result = transport_->Read(thread_.read_buffer(), most);
   if (result.kind == IoResult::kWouldBlock) return false;
   if (result.kind == IoResult::kEnd) {
     OnEnd();
@@ -129,13 +138,23 @@ void Connection::Detect(std::string_view data) {
 }
 
 void Connection::Flush() {
+  if (out_.empty() && out_.capacity() < spare_output.capacity()) std::swap(out_, spare_output);
   SendOutput();
+  if (out_.empty() && out_.capacity() > spare_output.capacity()) std::swap(out_, spare_output);
+  out_.Shrink();
   if (session_ != nullptr) ChargeMemory();
 }
 
+size_t Connection::output_bytes() const {
+  const base::MemoryBudget& budget = memory_.budget();
+  if (budget.IsPlentiful(0)) return Session::kOutputBytes;
+  return std::clamp(budget.WriterShare(), base::MemoryBudget::kOwnBytes, Session::kOutputBytes);
+}
+
 void Connection::EndTurn() {
-  thread_.Post([self = shared_from_this()] {
-    if (self->session_ == nullptr) return;
+  thread_.Post([weak = weak_from_this()] {
+    const std::shared_ptr<Connection> self = weak.lock();
+    if (self == nullptr || self->session_ == nullptr) return;
     self->session_->BeginTurn();
     self->OutputReady();
   });
@@ -144,7 +163,8 @@ void Connection::EndTurn() {
 ConnectionLoad Connection::load() const {
   if (session_ == nullptr) return {};
   ConnectionLoad load = session_->load();
-  load.held += out_.size();
+  load.held.responses += out_.size();
+  load.held.other += out_.pinned_bytes();
   load.waiting += out_.size();
   load.taken = written_bytes_;
   return load;

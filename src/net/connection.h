@@ -34,7 +34,7 @@ struct ServerConfig {
 class Connection;
 
 struct ConnectionLoad {
-  size_t held = 0;     // bytes of memory that requests and responses take
+  base::MemoryBytes held;
   size_t waiting = 0;  // bytes of responses that wait for the client; connections may share their memory
   uint64_t taken = 0;  // bytes that the socket has taken since the connection began
 };
@@ -50,7 +50,7 @@ class Session {
   virtual After Receive(std::string_view data) = 0;
   // The client has closed its sending side. Returns false if the connection can be closed immediately.
   virtual bool ReceiveEnd() = 0;
-  // Appends output while `out` is shorter than kOutputBytes.
+  // Appends output while `out` is shorter than Connection::output_bytes.
   virtual void Produce(OutBuffer& out) = 0;
   // True if no more input is expected and no more output will follow.
   virtual bool finished() const = 0;
@@ -60,12 +60,8 @@ class Session {
   // buffer is full.
   virtual bool congested(bool blocked) const = 0;
   virtual ConnectionLoad load() const = 0;
-  // Bytes of memory that calls take which began before `time`, without their answers.
-  virtual size_t HeldByCallsBefore(base::Nanos time) const = 0;
-  // Continues with the requests that EndTurn has postponed.
+  // Continues with the requests that have waited for their turn, or for memory.
   virtual void BeginTurn() = 0;
-  // Ends large requests that are incomplete, because their memory is needed.
-  virtual void EndLargeRequests() = 0;
   // Asks the client to send no more requests, and becomes finished() when those that it has sent are answered.
   virtual void Drain() = 0;
   // Whether FrontDoor::ShunGrpcClients applies to this client now.
@@ -111,17 +107,14 @@ class Connection final : public Flushable,
   void OutputReady() { thread_.FlushLater(shared_from_this()); }
   // Ends the first-bytes timeout, because the client has proved that it speaks the protocol.
   void Established() { Disarm(); }
-  const ConnectionMemory& memory() const { return memory_; }
+  ConnectionMemory& memory() { return memory_; }
   ConnectionLoad load() const;
-  // See Session.
-  size_t HeldByCallsBefore(base::Nanos time) const {
-    return session_ == nullptr ? 0 : session_->HeldByCallsBefore(time);
-  }
-  // Calls Session::BeginTurn after the work that other connections of the thread have now.
+  // How much output a session may have ready for the socket: kOutputBytes, or less while memory is short.
+  size_t output_bytes() const;
+  // Of responses that the session has passed on, and the socket has not taken.
+  size_t unsent_bytes() const { return out_.size(); }
+  // Calls Session::BeginTurn after the work that other connections of the thread have now. Any thread.
   void EndTurn();
-  void EndLargeRequests() {
-    if (session_ != nullptr) session_->EndLargeRequests();
-  }
   // Charges what the connection holds. Flush does this too; sessions do it at once when much was added.
   void ChargeMemory() { memory_.Set(load()); }
 
@@ -137,6 +130,7 @@ class Connection final : public Flushable,
   bool ReadSome();
   void OnData(std::string_view data);
   void OnEnd();
+  bool IsCongested() const { return session_ != nullptr && session_->congested(waiting_writable_); }
   void SendOutput();
   void Detect(std::string_view data);
   bool WriteOut(size_t* budget);

@@ -1,6 +1,7 @@
 #include "net/connection_memory.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "net/connection.h"
 
@@ -9,23 +10,30 @@ namespace {
 
 // How often a connection that is watched looks for a change.
 constexpr base::Nanos kInterval = std::chrono::milliseconds(250);
-// Fewer bytes may wait for a client as long as it likes. Small amounts count too: there can be very many
-// connections, and less than a step of MemoryCharge is not charged.
-constexpr size_t kLittleBytes = 4096;
-// A client reads its answers if it takes this much within the time limit, and this part of what waits for it.
+// A client reads its responses if it takes this much within the time limit. Replies to its pings are less.
 constexpr size_t kTakenBytes = size_t{64} << 10;
-constexpr size_t kTakenPart = 4;
-// Calls that stay open may take this much on each connection, even while memory is short. It is enough for 64
-// streams.
-constexpr size_t kOpenCallBytes = size_t{256} << 10;
 // The time limit is divided by this number when the process is close to its memory limit.
 constexpr int kUrgency = 10;
 
 }  // namespace
 
+EndedCall::EndedCall(base::MemoryBudget& budget, std::shared_ptr<std::atomic<size_t>> tally,
+                     base::MemoryBytes bytes)
+    : budget_(budget), tally_(std::move(tally)), bytes_(bytes) {
+  *tally_ += bytes_.requests;
+  budget_.AddEnded(bytes_);
+}
+
+EndedCall::~EndedCall() {
+  *tally_ -= bytes_.requests;
+  budget_.RemoveEnded(bytes_);
+}
+
 ConnectionMemory::ConnectionMemory(Connection& connection, base::MemoryBudget* budget)
     : connection_(connection),
-      charge_(budget != nullptr ? *budget : base::MemoryBudget::Unlimited(), *connection.peer()) {}
+      charge_(budget != nullptr ? *budget : base::MemoryBudget::Unlimited(), *connection.peer()),
+      wait_(charge_.budget(), [&connection] { connection.EndTurn(); }),
+      ended_(std::make_shared<std::array<std::atomic<size_t>, 2>>()) {}
 
 void ConnectionMemory::Set(const ConnectionLoad& load) {
   charge_.Set(load.held);
@@ -36,54 +44,69 @@ void ConnectionMemory::Set(const ConnectionLoad& load) {
 
 void ConnectionMemory::Release() {
   Disarm();
-  charge_.Release();
+  wait_.End();
+  charge_.Set({});
+}
+
+base::MemoryBudget& ConnectionMemory::Charged() {
+  connection_.ChargeMemory();
+  return budget();
+}
+
+std::unique_ptr<EndedCall> ConnectionMemory::ChargeEnded(CallKind kind, size_t request_bytes,
+                                                         size_t response_bytes) {
+  base::MemoryBytes bytes = AsResponse(response_bytes);
+  bytes.requests = request_bytes;
+  std::shared_ptr<std::atomic<size_t>> tally(ended_, &(*ended_)[static_cast<size_t>(kind)]);
+  return std::make_unique<EndedCall>(budget(), std::move(tally), bytes);
+}
+
+bool ConnectionMemory::MayContinue(size_t held, size_t bytes) {
+  if (held < kLittleBytes && bytes == wait_.bytes() && wait_.granted()) {
+    spent_ = true;
+    return true;
+  }
+  return MayRespond(held, bytes);
+}
+
+void ConnectionMemory::Settle() {
+  if (!std::exchange(spent_, false)) return;
+  connection_.ChargeMemory();
+  wait_.End();
+}
+
+void ConnectionMemory::Await(size_t bytes) {
+  if (bytes == wait_.bytes()) return;
+  wait_.End();
+  if (bytes == 0) return;
+  wait_.Begin(bytes);
+  connection_.ChargeMemory();
 }
 
 bool ConnectionMemory::IsWatched(const ConnectionLoad& load) const {
-  return charge_.charged() != 0 || load.waiting >= kLittleBytes;
+  return load.waiting >= kLittleBytes || wait_.bytes() != 0;
 }
 
 void ConnectionMemory::BeginInterval(const ConnectionLoad& load) {
   begun_ = connection_.thread().Now();
   taken_ = load.taken;
-  due_ = std::max(std::min(load.waiting, kTakenBytes), load.waiting / kTakenPart);
-}
-
-bool ConnectionMemory::HoldsTooMuchForLong(base::Nanos now, base::Nanos limit) {
-  if (!budget().IsShort()) {
-    short_since_ = base::Nanos(0);
-    return false;
-  }
-  if (short_since_ == base::Nanos(0)) short_since_ = now;
-  if (now - short_since_ < limit) return false;
-  // At first only a connection that holds half of all memory is closed. The part halves with each interval.
-  const auto intervals = static_cast<uint64_t>((now - short_since_ - limit) / kInterval);
-  const uint64_t most = budget().used() >> std::min<uint64_t>(1 + intervals, 63);
-  return connection_.HeldByCallsBefore(now - limit) > std::max<uint64_t>(most, kOpenCallBytes);
+  due_ = load.waiting < kLittleBytes ? 0 : std::min(load.waiting, kTakenBytes);
 }
 
 void ConnectionMemory::OnTimer() {
   const ConnectionLoad load = connection_.load();
-  if (!IsWatched(load)) {
-    short_since_ = base::Nanos(0);
-    return;
-  }
+  if (!IsWatched(load)) return;
   const base::Nanos now = connection_.thread().Now();
   const bool urgent = budget().IsUrgent();
   const base::Nanos stall_limit = connection_.config().options.stall_limit / (urgent ? kUrgency : 1);
-  if (HoldsTooMuchForLong(now, stall_limit)) {
-    budget().Refuse(base::MemoryBudget::Refusal::kConnection);
-    return connection_.Close();
-  }
   if (load.waiting < kLittleBytes || load.taken - taken_ >= due_) {
     BeginInterval(load);
-  } else if (now - begun_ >= stall_limit && !budget().HasRoomForLarge()) {
+  } else if (now - begun_ >= stall_limit && (urgent || budget().IsShort())) {
     budget().Refuse(base::MemoryBudget::Refusal::kConnection);
     return connection_.Close();
   }
-  if (urgent) connection_.EndLargeRequests();
   connection_.thread().Arm(*this, now + kInterval);
-  connection_.OutputReady();  // and reads on, if that had to wait for room
+  connection_.OutputReady();  // and goes on with what had to wait, if the connection's share has grown
 }
 
 }  // namespace kvd::net

@@ -231,10 +231,12 @@ bool FrontDoor::Impl::Full() {
   if (full_log.Allow(threads.thread(0).Now())) {
     rlimit files{};
     getrlimit(RLIMIT_NOFILE, &files);
-    KVD_LOG(kWarn,
-            "the limit of client connections is reached; new ones are closed until others end. It follows "
-            "from the limit of open files: raise that with LimitNOFILE= (systemd) or ulimit -n",
-            {"connections", most}, {"limit-of-open-files", files.rlim_cur});
+    KVD_LOG(
+        kWarn,
+        "the limit of client connections is reached; new ones are closed until others end. It follows "
+        "from the limit of open files (LimitNOFILE= in systemd, or ulimit -n) and from --memory-limit, which "
+        "allows 8192 connections for each GiB: raise the lower one",
+        {"connections", most}, {"limit-of-open-files", files.rlim_cur});
   }
   return true;
 }

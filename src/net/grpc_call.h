@@ -30,6 +30,9 @@ inline std::string_view HostOfPeer(std::string_view peer) {
   return peer.substr(0, peer.rfind(':'));
 }
 
+// The writer of a response does not pause for memory while no more than this is queued (UnaryCall::PauseForMemory).
+inline constexpr size_t kUnpausedBytes = 1024;
+
 // The facts about a call that unary and streaming calls share. Strings are valid as long as the call object.
 class CallContext {
  public:
@@ -51,11 +54,9 @@ class CallContext {
   virtual bool cancelled() const = 0;
   // Runs tasks on the I/O thread of the connection.
   virtual base::Executor& executor() const = 0;
-  // True if RefuseLongAnswer refuses answers now, or soon. A handler then finds out the size of its answer
-  // before it makes the answer. Any thread.
-  virtual bool IsMemoryShort() const { return false; }
-  // To be asked before an answer that takes more than base::MemoryBudget::kSmallBytes of memory. If there is
-  // not so much, returns the text with which the handler ends the call, with RESOURCE_EXHAUSTED. Any thread.
+  // To be asked before a response of more than base::MemoryBudget::kOwnBytes. If there is not so much memory, returns
+  // the text with which the handler ends the call, with RESOURCE_EXHAUSTED. After AskForRoom or WhenRoom has let the
+  // call go on, it refuses only a response that is too large to wait. Any thread.
   virtual std::optional<std::string> RefuseLongAnswer(size_t) const { return std::nullopt; }
   // What a CallObserver keeps with the call (net/call_observer.h). Null if the implementation has no room for
   // it.
@@ -71,7 +72,7 @@ class WriteEvents {
  public:
   virtual ~WriteEvents() = default;
   // The writer may continue: queued_bytes() had reached FrontDoorOptions::stream_high_bytes and has fallen
-  // below stream_low_bytes.
+  // below stream_low_bytes, or the pause for memory is over.
   virtual void OnWritable() {}
   // The call has ended: it was finished, cancelled or reset, or the connection was lost. Called exactly once;
   // no other callback follows.
@@ -87,6 +88,8 @@ class MessageSource {
   // The next messages, each after its length prefix (StoreGrpcPrefix). At least one message, and about
   // `max_bytes` in all.
   virtual Message Next(size_t max_bytes) = 0;
+  // How many bytes Next copies for its first message, about. While memory is short, the stream waits for them.
+  virtual size_t CopiedBytes() const { return 0; }
 };
 
 // A handle to a call with one request and one response. It is cheap to move; copies refer to the same call.
@@ -105,6 +108,7 @@ class UnaryCall {
     virtual void WritePart(Message part) = 0;
     virtual void BreakOff() = 0;
     virtual size_t queued_bytes() const = 0;
+    virtual bool PauseForMemory() { return false; }
     virtual bool AskForRoom() = 0;
     virtual void WhenRoom(size_t bytes, base::Task task) = 0;
     virtual void Expect(size_t bytes) = 0;
@@ -164,17 +168,21 @@ class UnaryCall {
   // Bytes of the parts that have not been sent yet, because the client's flow-control window is full. The
   // writer pauses when they reach FrontDoorOptions::stream_high_bytes, and continues at OnWritable.
   size_t queued_bytes() const { return state_->queued_bytes(); }
+  // True if the writer is to pause below that mark, because memory is short. OnWritable follows when the client has taken
+  // nearly everything.
+  bool PauseForMemory() const { return state_->PauseForMemory(); }
 
   // Back-pressure for handlers whose response can be large. These functions are for the I/O thread only.
 
   // True if a response of any size may be made now. Otherwise the handler estimates the size, and calls WhenRoom. A
   // response whose handler has not asked counts as a small one, and can hold up all calls of its connection.
   bool AskForRoom() const { return state_->AskForRoom(); }
-  // Runs `task`, at once or later, when it is the connection's turn, and its unsent responses of about `bytes` are below
-  // FrontDoorOptions::max_unsent_bytes. Drops the task if the call ends before.
+  // Runs `task`, at once or later, when it is the connection's turn, its unsent responses of about `bytes` are below
+  // FrontDoorOptions::max_unsent_bytes, and the member has the memory. The task must respond, or call Expect. It is
+  // dropped if the call ends before.
   void WhenRoom(size_t bytes, base::Task task) const { state_->WhenRoom(bytes, std::move(task)); }
-  // Announces, before ReplyInParts, that up to `bytes` of the response will wait in memory. They count as
-  // unsent until the call ends.
+  // Reserves memory for a response that is made later, or in parts. `bytes` replaces the figure of an earlier call. It
+  // counts until the response is complete.
   void Expect(size_t bytes) const { state_->Expect(bytes); }
 
   explicit operator bool() const { return state_ != nullptr; }
@@ -203,6 +211,11 @@ class StreamCall : public CallContext {
   // Bytes that have not been sent yet, because the client's flow-control window is full. The writer pauses
   // when they reach FrontDoorOptions::stream_high_bytes, and continues at OnWritable.
   virtual size_t queued_bytes() const = 0;
+  // As in UnaryCall.
+  virtual bool PauseForMemory() { return false; }
+  // For the I/O thread. Runs `task`, at once or later, when the member has `bytes` of memory for the response, and
+  // reserves them as UnaryCall::Expect does. Drops the task if the call ends before.
+  virtual void Reserve(size_t /*bytes*/, base::Task task) { task(); }
   // Delivers no messages to the handler until ResumeReading. Meanwhile the client can send only as much as
   // its flow-control window still allows.
   virtual void PauseReading() = 0;

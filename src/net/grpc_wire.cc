@@ -13,6 +13,8 @@ namespace {
 // A message's buffer is allocated at once up to this size, and kept for the next message. Larger buffers grow
 // with the data.
 constexpr size_t kKeptMessageBytes = size_t{64} * 1024;
+// The buffer of an incomplete message is at most this many times as large as what has arrived.
+constexpr size_t kGrowth = 4;
 }  // namespace
 
 void StoreGrpcPrefix(char* prefix, uint32_t size) {
@@ -109,6 +111,12 @@ void MessageAssembler::Reset(uint32_t max_message_bytes) {
   error_.clear();
 }
 
+void MessageAssembler::DropMessage() {
+  constexpr size_t kShortBytes = 1024;
+  message_.clear();
+  if (message_.capacity() > kShortBytes) message_.shrink_to_fit();
+}
+
 MessageAssembler::Next MessageAssembler::Fail(StatusCode code, std::string error) {
   error_code_ = code;
   error_ = std::move(error);
@@ -128,8 +136,6 @@ MessageAssembler::Next MessageAssembler::CheckPrefix() {
     return Fail(StatusCode::kResourceExhausted,
                 base::StrCat("grpc: received message larger than max (", size_, " vs. ", max_bytes_, ")"));
   }
-  // The prefix alone must not make the server allocate much memory.
-  message_.reserve(std::min<size_t>(size_, kKeptMessageBytes));
   return Next::kMessage;
 }
 
@@ -149,6 +155,12 @@ MessageAssembler::Next MessageAssembler::Feed(std::string_view* data) {
     if (CheckPrefix() == Next::kError) return Next::kError;
   }
   size_t n = std::min<size_t>(size_ - message_.size(), data->size());
+  if (const size_t needed = message_.size() + n; needed > message_.capacity()) {
+    // The prefix alone must not make the server allocate much memory. The string itself would grow beyond the message.
+    std::string larger;
+    larger.reserve(std::min<size_t>(size_, kGrowth * needed));
+    message_.swap(larger.append(message_));
+  }
   message_.append(data->data(), n);
   data->remove_prefix(n);
   if (message_.size() < size_) return Next::kNeedMore;

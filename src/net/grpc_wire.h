@@ -49,6 +49,8 @@ class MessageAssembler {
   Next Feed(std::string_view* data);
   // The complete message, valid until the next call of Feed.
   const std::string& message() const { return message_; }
+  // Frees the complete message, unless it is short. A stream may be idle for days after it.
+  void DropMessage();
   // True if a message has begun and is not complete.
   bool in_message() const { return prefix_have_ != 0; }
 

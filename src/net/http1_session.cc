@@ -1,6 +1,7 @@
 #include "net/http1_session.h"
 
 #include <algorithm>
+#include <atomic>
 #include <optional>
 #include <span>
 #include <utility>
@@ -18,7 +19,10 @@
 namespace kvd::net {
 namespace {
 
-// The connection reads no more input while this much of the following requests waits.
+// What a call takes without its request.
+constexpr size_t kCallBytes = 4096;
+// The connection reads no more input while this much of the following requests waits. While memory is short, it reads
+// nothing ahead.
 constexpr size_t kMaxAheadBytes = size_t{64} * 1024;
 // The next request is not parsed while this much of earlier responses is unsent.
 constexpr size_t kMaxUnsentBytes = size_t{64} * 1024;
@@ -54,10 +58,13 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
     return !pending_.empty() || (turn_over_ && !in_.empty());
   }
   void Produce(OutBuffer& out) override {
-    size_t room = out.size() < kOutputBytes ? kOutputBytes - out.size() : 0;
-    size_t n = std::min(room, pending_.size());
+    if (when_room_ != nullptr) UseRoom();
+    if (pending_.empty()) return;
+    const size_t most = connection_.output_bytes();
+    const size_t n = std::min(most - std::min(most, out.size()), pending_.size());
     if (n == 0) return;
     pending_.MoveTo(out, n);
+    pending_.Shrink();
     if (call_ != nullptr) {
       call_->Sent(n, connection_.thread());
       if (websocket_ != nullptr) websocket_->Continue();
@@ -70,28 +77,21 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
   bool finished() const override { return closing_ && call_ == nullptr && pending_.empty(); }
   bool client_sends_while_reading() const override { return sent_close_frame_; }
   bool congested(bool) const override {
-    return in_.size() >= kMaxAheadBytes || !connection_.memory().MayReceive();
+    return in_.size() >= kMaxAheadBytes || (!in_.empty() && connection_.memory().IsShort());
   }
   ConnectionLoad load() const override {
-    const size_t streamed = (body_stream_ == nullptr ? 0 : body_stream_->held_bytes()) +
-                            (websocket_ == nullptr ? 0 : websocket_->held_bytes());
-    return {in_.size() + head_reader_.held_bytes() + body_.size() + streamed + call_bytes_ + pending_.size(),
-            pending_.size()};
-  }
-  size_t HeldByCallsBefore(base::Nanos time) const override {
-    return call_ != nullptr && begun_ < time ? call_body_bytes_ : 0;
+    const size_t line = websocket_ == nullptr ? 0 : websocket_->held_bytes();
+    base::MemoryBytes held = AsResponse(std::max(expected_bytes_, pending_.size()));
+    held.requests = in_.size() + RequestBytes();
+    held.responses += line;
+    held.other += pending_.pinned_bytes();
+    return {.held = held, .waiting = pending_.size()};
   }
   void BeginTurn() override {
     turn_over_ = false;
     turn_time_ = base::Nanos(0);
+    if (when_room_ != nullptr) UseRoom();
     ParseRequests();
-  }
-  void EndLargeRequests() override {
-    if (body_stream_ != nullptr) body_stream_->EndIfLarge();
-    if (!parsing_ || closing_ || body_.size() <= base::MemoryBudget::kSmallBytes) return;
-    connection_.memory().budget().Refuse(base::MemoryBudget::Refusal::kRequest);
-    Refuse({.status = 503});
-    ForgetRequest();
   }
   void Drain() override {
     draining_ = true;
@@ -113,8 +113,7 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
   void Lost() override {
     Disarm();
     *alive_ = nullptr;
-    EndStream();
-    if (const std::shared_ptr<HttpCallShared> call = std::move(call_)) call->Cancel();
+    if (call_ != nullptr) EndCall()->Cancel();
   }
 
  private:
@@ -142,20 +141,31 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
   void Begin();
   std::shared_ptr<BodyStream> BeginStream();
   void FeedStream();
-  void EndStream();
+  void AppendToStream(std::string_view bytes);
+  std::shared_ptr<HttpCallShared> EndCall();
   absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(const HttpRequest& request,
                                                               std::string_view protocol);
   size_t TakeSocketInput(std::span<char> to) override;
   void OnSocketOutput(std::string bytes) override;
-  void OnSocketText(std::string_view text) override { body_stream_->Append(text); }
+  void OnSocketText(std::string_view text) override { AppendToStream(text); }
   void OnSocketClosed() override;
   void Refuse(const Refusal& refusal);
   void Head(HttpResponse response, bool whole);
   void Body(Message part);
   void EndResponse();
+  // The handler has a decoded copy of the request.
+  size_t RequestBytes() const {
+    const size_t streamed = body_stream_ == nullptr ? 0 : body_stream_->held_bytes();
+    return call_bytes_ + 2 * (head_reader_.held_bytes() + body_.size() + streamed);
+  }
+  // If not, the caller has to end the request.
+  bool MayHoldRequest() { return connection_.memory().MayHold(CallKind::kShort, RequestBytes()); }
+  size_t UnsentBytes() const { return pending_.size() + connection_.unsent_bytes(); }
+  bool HasRoom(size_t bytes) { return connection_.memory().MayRespond(UnsentBytes(), bytes); }
+  void WhenRoom(size_t bytes, base::Task task);
+  void UseRoom();
   void Expect(size_t bytes) {
-    if (call_ == nullptr) return;
-    call_bytes_ += bytes;
+    expected_bytes_ = bytes;
     connection_.ChargeMemory();
   }
   void ArmTimer(base::Nanos timeout) {
@@ -175,8 +185,10 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
   bool parsing_ = false;                  // a request has begun and is not complete
   base::Nanos begun_{0};                  // when its first byte arrived
   std::shared_ptr<HttpCallShared> call_;  // the request that is being answered; null: none
-  size_t call_body_bytes_ = 0;
-  size_t call_bytes_ = 0;  // of its body, and of what its handler has announced
+  size_t call_bytes_ = 0;                 // that it takes, with its request
+  size_t expected_bytes_ = 0;             // see HttpCall::Expect
+  base::Task when_room_;                  // see HttpCall::WhenRoom
+  size_t room_bytes_ = 0;                 // for which it waits
   // For a call that reads its request while it arrives. The bytes come from the chunks, or from the WebSocket.
   std::shared_ptr<BodyStream> body_stream_;
   std::optional<HttpBodyReader> chunks_;  // unset after the last one
@@ -199,7 +211,7 @@ class Http1Session::Sink final : public HttpSink {
  public:
   explicit Sink(const Http1Session& session)
       : session_(session.alive_),
-        thread_(session.connection_.thread()),
+        call_(session.call_.get()),
         memory_(session.connection_.memory().budget()) {}
   void Head(HttpResponse response, bool whole) override {
     if (*session_ != nullptr) (*session_)->Head(std::move(response), whole);
@@ -210,15 +222,20 @@ class Http1Session::Sink final : public HttpSink {
   void End() override {
     if (*session_ != nullptr) (*session_)->EndResponse();
   }
-  bool IsMemoryShort() const override { return memory_.IsShort(); }
+  size_t WriterShare() const override { return memory_.WriterShare(); }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
-    return memory_.RefuseAnswer(bytes);
+    return memory_.RefuseAnswer(bytes, has_room_.load(std::memory_order_relaxed));
   }
-  // A connection has one request at a time.
-  bool AskForRoom() override { return true; }
-  void WhenRoom(size_t, base::Task task) override { thread_.Post(std::move(task)); }
+  bool AskForRoom() override {
+    has_room_ = IsOpen() && (*session_)->HasRoom(base::MemoryBudget::kHugeBytes);
+    return has_room_;
+  }
+  void WhenRoom(size_t bytes, base::Task task) override {
+    has_room_ = true;  // when the task runs
+    if (IsOpen()) (*session_)->WhenRoom(bytes, std::move(task));
+  }
   void Expect(size_t bytes) override {
-    if (*session_ != nullptr) (*session_)->Expect(bytes);
+    if (IsOpen()) (*session_)->Expect(bytes);
   }
   absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(const HttpRequest& request,
                                                               std::string_view protocol) override {
@@ -226,10 +243,31 @@ class Http1Session::Sink final : public HttpSink {
   }
 
  private:
+  // After a deadline the handler may go on, while the session serves the next request.
+  bool IsOpen() const { return *session_ != nullptr && (*session_)->call_.get() == call_; }
+
   std::shared_ptr<Http1Session*> session_;
-  base::Executor& thread_;
+  const HttpCallShared* const call_;
   base::MemoryBudget& memory_;
+  std::atomic<bool> has_room_{false};
 };
+
+void Http1Session::WhenRoom(size_t bytes, base::Task task) {
+  when_room_ = std::move(task);
+  room_bytes_ = bytes;
+  UseRoom();
+}
+
+void Http1Session::UseRoom() {
+  ConnectionMemory& memory = connection_.memory();
+  const size_t unsent = UnsentBytes();
+  if (!memory.MayContinue(unsent, room_bytes_)) {
+    return memory.Await(unsent < ConnectionMemory::kLittleBytes ? room_bytes_ : 0);
+  }
+  std::exchange(when_room_, nullptr)();
+  memory.Settle();
+  if (when_room_ == nullptr) memory.Await(0);
+}
 
 void Http1Session::ForgetRequest() {
   head_reader_ = RequestHeadReader(connection_.config().options.max_header_list_bytes);
@@ -242,6 +280,10 @@ Http1Session::Refusal Http1Session::ReadHead(std::string_view* bytes) {
   absl::Status read = head_reader_.Read(bytes);
   if (read.ok() && head_reader_.done()) read = CheckHost(head_reader_.head());
   if (!read.ok()) return {HttpStatusOfHeadError(read), std::string(read.message())};
+  if (!MayHoldRequest()) {
+    connection_.memory().budget().Refuse(base::MemoryBudget::Refusal::kCall);
+    return {.status = 503};
+  }
   if (!head_reader_.done()) return {};
   const HttpHead& head = head_reader_.head();
   if (!SplitRequestTarget(head.method, head.target)) return {400, "malformed request target"};
@@ -272,9 +314,8 @@ Http1Session::Refusal Http1Session::ReadBody(std::string_view* bytes) {
       return {.status = 413};
     }
     body_.append(*piece);
-    base::MemoryBudget& memory = connection_.memory().budget();
-    if (body_.size() > base::MemoryBudget::kSmallBytes && !memory.HasRoomForLarge()) {
-      memory.Refuse(base::MemoryBudget::Refusal::kRequest);
+    if (!MayHoldRequest()) {
+      connection_.memory().budget().Refuse(base::MemoryBudget::Refusal::kRequest);
       return {.status = 503};
     }
   }
@@ -321,6 +362,8 @@ void Http1Session::ParseRequests() {
   in_.erase(0, used);
   in_parse_ = false;
   if (body_stream_ != nullptr) FeedStream();
+  if (in_.empty() && in_.capacity() > kCallBytes)
+    in_.shrink_to_fit();  // the connection may be idle for minutes
 }
 
 bool Http1Session::StreamsBody() {
@@ -329,11 +372,10 @@ bool Http1Session::StreamsBody() {
 }
 
 std::shared_ptr<BodyStream> Http1Session::BeginStream() {
-  body_stream_ = std::make_shared<BodyStream>(connection_.thread(), connection_.config().options,
-                                              connection_.memory().budget(), [this] {
-                                                ParseRequests();
-                                                connection_.OutputReady();  // and reads on
-                                              });
+  body_stream_ = std::make_shared<BodyStream>(connection_.thread(), connection_.config().options, [this] {
+    ParseRequests();
+    connection_.OutputReady();  // and reads on
+  });
   return body_stream_;
 }
 
@@ -342,7 +384,7 @@ void Http1Session::FeedStream() {
   std::string_view rest = in_;
   while (chunks_ && body_stream_->has_room()) {
     const absl::StatusOr<std::string_view> piece = chunks_->Next(&rest);
-    if (piece.ok()) body_stream_->Append(*piece);
+    if (piece.ok()) AppendToStream(*piece);
     if (!piece.ok() || chunks_->done()) {
       body_stream_->End(piece.status());
       keep_alive_ = keep_alive_ && piece.ok();
@@ -354,11 +396,28 @@ void Http1Session::FeedStream() {
   in_.erase(0, in_.size() - rest.size());
 }
 
-void Http1Session::EndStream() {
+void Http1Session::AppendToStream(std::string_view bytes) {
+  if (bytes.empty() || body_stream_->end()) return;
+  body_stream_->Append(bytes);
+  if (body_stream_->held_bytes() <= kCallBytes || MayHoldRequest()) return;
+  const std::string why = connection_.memory().budget().Refuse(base::MemoryBudget::Refusal::kRequest);
+  body_stream_->End(absl::ResourceExhaustedError(why));
+}
+
+// The session lets go of the call, which its handler may hold for longer.
+std::shared_ptr<HttpCallShared> Http1Session::EndCall() {
+  call_->ended = connection_.memory().ChargeEnded(CallKind::kShort, RequestBytes(), expected_bytes_);
+  call_bytes_ = expected_bytes_ = 0;
+  if (when_room_ != nullptr) {
+    // The task may have the last pointer to the call, of which a function is running.
+    connection_.thread().Post([dropped = std::exchange(when_room_, nullptr)] {});
+    connection_.memory().Await(0);
+  }
   if (chunks_ || websocket_ != nullptr) keep_alive_ = false;  // no next request can be found
   chunks_.reset();
   websocket_ = nullptr;
   if (const std::shared_ptr<BodyStream> body = std::move(body_stream_)) body->Detach();
+  return std::exchange(call_, nullptr);
 }
 
 absl::StatusOr<std::shared_ptr<BodyStream>> Http1Session::AcceptWebSocket(const HttpRequest& request,
@@ -388,11 +447,9 @@ void Http1Session::OnSocketOutput(std::string bytes) {
 }
 
 void Http1Session::OnSocketClosed() {
-  EndStream();
   closing_ = true;
   in_.clear();
-  call_bytes_ = 0;
-  std::exchange(call_, nullptr)->Cancel();
+  EndCall()->Cancel();
   connection_.OutputReady();
 }
 
@@ -406,7 +463,7 @@ void Http1Session::Begin() {
   for (const auto& [name, value] : head.fields.fields()) {
     request.headers.emplace_back(absl::AsciiStrToLower(name), value);
   }
-  call_bytes_ = call_body_bytes_ = body_.size();
+  call_bytes_ = kCallBytes + RequestBytes();
   request.body = std::move(body_);
   request.peer = *connection_.peer();
   request.received = begun_;
@@ -437,6 +494,7 @@ void Http1Session::Refuse(const Refusal& refusal) {
                                    "\r\nConnection: close\r\n\r\n", text));
   closing_ = true;
   in_.clear();
+  std::string().swap(body_);
   connection_.OutputReady();
 }
 
@@ -477,13 +535,15 @@ void Http1Session::Body(Message part) {
   if (call_ == nullptr || head_only_ || part.size() == 0) return;
   if (websocket_ != nullptr) {
     // The frames count instead of the text. Otherwise the writer of a long line would wait for its beginning to be sent.
-    websocket_->Write(part.Join());
+    websocket_->Write(part.Join(),
+                      std::max(connection_.memory().budget().WriterShare(), base::MemoryBudget::kOwnBytes));
     call_->Sent(part.size(), connection_.thread());
     return connection_.ChargeMemory();
   }
   if (chunked_) pending_.AppendCopy(base::StrCat(absl::Hex(part.size()), "\r\n"));
   pending_.Append(std::move(part));
   if (chunked_) pending_.AppendCopy(std::string_view("\r\n"));
+  connection_.ChargeMemory();  // many connections of this thread may respond before this one is flushed
   connection_.OutputReady();
 }
 
@@ -494,9 +554,7 @@ void Http1Session::EndResponse() {
     websocket_->Close();
     sent_close_frame_ = true;
   }
-  EndStream();
-  call_.reset();
-  call_bytes_ = 0;
+  EndCall();
   if (!keep_alive_ || draining_) {
     closing_ = true;
     in_.clear();

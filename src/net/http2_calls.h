@@ -25,7 +25,6 @@ class GrpcStreamCall final : public StreamCall {
   std::string_view peer() const override { return stream_->peer(); }
   std::string_view certificate_name() const override { return stream_->certificate_name(); }
   bool cancelled() const override { return stream_->cancelled(); }
-  bool IsMemoryShort() const override { return stream_->IsMemoryShort(); }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return stream_->RefuseLongAnswer(bytes);
   }
@@ -44,6 +43,8 @@ class GrpcStreamCall final : public StreamCall {
   }
   void Finish(StatusCode code, std::string message) override { stream_->Finish(code, std::move(message)); }
   size_t queued_bytes() const override { return stream_->queued_bytes(); }
+  bool PauseForMemory() override { return stream_->PauseForMemory(); }
+  void Reserve(size_t bytes, base::Task task) override { stream_->Reserve(bytes, std::move(task)); }
   void PauseReading() override { stream_->PauseReading(); }
   void ResumeReading() override { stream_->ResumeReading(); }
 
@@ -57,7 +58,7 @@ class Http2Sink final : public HttpSink {
   void Head(HttpResponse response, bool whole) override { stream_->HttpHead(std::move(response), whole); }
   void Body(Message part) override { stream_->HttpBody(std::move(part)); }
   void End() override { stream_->HttpEnd(); }
-  bool IsMemoryShort() const override { return stream_->IsMemoryShort(); }
+  size_t WriterShare() const override { return stream_->WriterShare(); }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return stream_->RefuseLongAnswer(bytes);
   }

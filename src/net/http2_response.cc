@@ -12,8 +12,9 @@
 namespace kvd::net {
 namespace {
 
-// How much a MessageSource produces at a time. It should still be in the processor's cache when it is sent.
-constexpr size_t kPullMessageBytes = size_t{32} * 1024;
+// A MessageSource produces this part of the connection's output at a time, usually 32 KiB. That should still be in the
+// processor's cache when it is sent.
+constexpr size_t kPullsForOutput = 8;
 
 constexpr uint8_t kNoCopy = NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
 
@@ -37,12 +38,11 @@ void Http2Response::Open(Http2Session& session, int32_t stream_id, nghttp2_data_
 }
 
 void Http2Response::Detach() {
-  AddQueued(-static_cast<ptrdiff_t>(out_.size() + state_.to_make_bytes + state_.expected_bytes));
-  session_->AddExpected(-static_cast<ptrdiff_t>(state_.expected_bytes));
-  session_->AddShared(-static_cast<ptrdiff_t>(state_.shared_bytes));
-  session_ = nullptr;
   out_.Clear();
   state_.to_make.clear();
+  state_.to_make_bytes = state_.shared_bytes = state_.expected_bytes = 0;
+  Recount();
+  session_ = nullptr;
 }
 
 size_t Http2Response::Reset() {
@@ -53,18 +53,28 @@ size_t Http2Response::Reset() {
 }
 
 void Http2Response::Expect(size_t bytes) {
-  if (session_ == nullptr) return;
-  state_.expected_bytes += bytes;
-  session_->AddExpected(static_cast<ptrdiff_t>(bytes));
-  AddQueued(static_cast<ptrdiff_t>(bytes));
+  if (session_ == nullptr || state_.finishing) return;
+  state_.expected_bytes = bytes;
+  Recount();
 }
 
-void Http2Response::AddQueued(ptrdiff_t bytes) {
-  if (state_.counts_by_size && bytes > 0) {
-    CountBySize(SizeClassOf(state_.queued_bytes + static_cast<size_t>(bytes)));
-  }
-  state_.queued_bytes += static_cast<size_t>(bytes);
-  session_->AddQueued(bytes, state_.size_class);
+// Tells the session what has changed.
+void Http2Response::Recount() {
+  const auto change = [](size_t& known, size_t now) {
+    return static_cast<ptrdiff_t>(now - std::exchange(known, now));
+  };
+  const size_t waiting = out_.size() + (state_.lacks_memory ? 0 : state_.to_make_bytes);
+  const size_t counted = std::max(out_.size(), state_.expected_bytes);
+  const size_t pinned = out_.pinned_bytes() + state_.to_make_bytes - state_.shared_bytes;
+  if (state_.counts_by_size && counted > state_.counted_bytes) CountBySize(SizeClassOf(counted));
+  session_->AddOutput(state_.size_class, {.counted = change(state_.counted_bytes, counted),
+                                          .waiting = change(state_.waiting_bytes, waiting),
+                                          .pinned = change(state_.pinned_bytes, pinned)});
+}
+
+void Http2Response::SetFinishing() {
+  state_.finishing = true;
+  if (std::exchange(state_.expected_bytes, 0) != 0) Recount();
 }
 
 void Http2Response::CountBySize(SizeClass at_least) {
@@ -73,7 +83,7 @@ void Http2Response::CountBySize(SizeClass at_least) {
 }
 
 void Http2Response::SetSizeClass(SizeClass size) {
-  const auto bytes = static_cast<ptrdiff_t>(state_.queued_bytes);
+  const auto bytes = static_cast<ptrdiff_t>(state_.counted_bytes);
   session_->unsent().Add(std::exchange(state_.size_class, size), -bytes);
   session_->unsent().Add(size, bytes);
 }
@@ -88,23 +98,24 @@ void Http2Response::ShareConnection() {
 void Http2Response::Reply(Message message) {
   CountSent(1, message.size());
   Enqueue(std::move(message), true);
-  state_.finishing = true;
+  SetFinishing();
   SubmitGrpcHead();
 }
 
 void Http2Response::BeginMessage(uint64_t bytes) {
   CountSent(1, bytes);
   state_.missing_bytes = bytes;
-  state_.finishing = bytes == 0;
+  if (bytes == 0) SetFinishing();
   EnqueuePrefix(bytes);
+  Recount();
   if (bytes == 0) Flush();
 }
 
 bool Http2Response::AddToMessage(Message part) {
   if (part.size() > state_.missing_bytes) return false;
   state_.missing_bytes -= part.size();
-  state_.finishing = state_.missing_bytes == 0;
   Enqueue(std::move(part), false);
+  if (state_.missing_bytes == 0) SetFinishing();
   return true;
 }
 
@@ -124,16 +135,14 @@ void Http2Response::CountSent(size_t messages, size_t bytes) {
 
 void Http2Response::Enqueue(Message message, bool framed) {
   if (framed) EnqueuePrefix(message.size());
-  size_t before = out_.size();
   out_.Append(std::move(message));
-  AddQueued(static_cast<ptrdiff_t>(out_.size() - before));
+  Recount();
 }
 
 void Http2Response::EnqueuePrefix(uint64_t message_bytes) {
   char prefix[kGrpcPrefixBytes];
   StoreGrpcPrefix(prefix, static_cast<uint32_t>(message_bytes));
   out_.AppendCopy(std::string_view(prefix, sizeof prefix));
-  AddQueued(static_cast<ptrdiff_t>(sizeof prefix));
 }
 
 // REQUIRES: part.source == nullptr
@@ -145,13 +154,10 @@ void Http2Response::EnqueueMessage(ResponsePart& part) {
 
 void Http2Response::Add(ResponsePart part) {
   if (part.source == nullptr && state_.to_make.empty()) return EnqueueMessage(part);
-  if (part.source != nullptr) {
-    state_.shared_bytes += part.size;
-    session_->AddShared(static_cast<ptrdiff_t>(part.size));
-  }
+  if (part.source != nullptr) state_.shared_bytes += part.size;
   state_.to_make_bytes += part.size;
-  AddQueued(static_cast<ptrdiff_t>(part.size));
   state_.to_make.push_back(std::move(part));
+  Recount();
 }
 
 // `single`: one message without its prefix. Otherwise any number, each after its prefix.
@@ -164,8 +170,9 @@ void Http2Response::CountSentPart(const Message& part, bool single) {
 void Http2Response::PullMessages() {
   ResponsePart& part = state_.to_make[state_.made];
   const size_t before = out_.size();
+  state_.lacks_memory = false;
   if (part.source != nullptr) {
-    Message next = part.source->Next(kPullMessageBytes);
+    Message next = part.source->Next(session_->output_bytes() / kPullsForOutput);
     CountSentPart(next, false);
     Enqueue(std::move(next), false);
   } else {
@@ -174,12 +181,9 @@ void Http2Response::PullMessages() {
   const size_t made = out_.size() - before;
   KVD_CHECK(made <= part.size && (made > 0 || part.size == 0),
             "a MessageSource produces exactly the announced size");
-  AddQueued(-static_cast<ptrdiff_t>(made));  // Enqueue has counted the bytes a second time
-  if (part.source != nullptr) {
-    state_.shared_bytes -= made;
-    session_->AddShared(-static_cast<ptrdiff_t>(made));
-  }
+  if (part.source != nullptr) state_.shared_bytes -= made;
   state_.to_make_bytes -= made;
+  Recount();  // Enqueue has counted the bytes a second time
   part.size -= made;
   if (part.size > 0) return;
   part = {};
@@ -212,7 +216,7 @@ void Http2Response::SubmitGrpcHead() {
 }
 
 void Http2Response::SubmitTrailersOnly(StatusCode code, std::string_view text, const char* http_status) {
-  state_.finishing = true;
+  SetFinishing();
   state_.status = code;
   state_.head_sent = true;
   std::string message = PercentEncode(text);
@@ -243,24 +247,41 @@ void Http2Response::Close(StatusCode code, std::string_view text) {
     SubmitTrailersOnly(code, text, "200");
     return;
   }
-  state_.finishing = true;
+  SetFinishing();
   state_.status = code;
   state_.status_text = text;
   Wake();
 }
 
 void Http2Response::CutShort(StatusCode code, uint32_t error) {
-  state_.finishing = true;
+  SetFinishing();
   state_.status = code;
   nghttp2_submit_rst_stream(session_->frames(), NGHTTP2_FLAG_NONE, id_, error);
   session_->OutputReady();
 }
 
+size_t Http2Response::lacked_bytes() const {
+  const MessageSource* source = state_.to_make.empty() ? nullptr : state_.to_make[state_.made].source.get();
+  return source == nullptr ? 0 : std::min(source->CopiedBytes(), base::MemoryBudget::kHugeBytes);
+}
+
+void Http2Response::OnMemory() {
+  if (!state_.to_make.empty()) PullMessages();
+  Wake();
+}
+
 ssize_t Http2Response::Provide(size_t length, uint32_t* flags) {
-  while (!state_.to_make.empty() && out_.size() < length) PullMessages();
+  while (!state_.to_make.empty() && out_.size() < length) {
+    if (const size_t bytes = lacked_bytes();
+        bytes > 0 && !session_->unsent().HasRoom(SizeClass::kStream, bytes))
+      break;
+    PullMessages();
+  }
   size_t n = std::min(length, out_.size());
-  if (n == 0 && !state_.finishing) {
+  if (n == 0 && (!state_.finishing || !state_.to_make.empty())) {
     state_.deferred = true;
+    state_.lacks_memory = !state_.to_make.empty();
+    if (state_.lacks_memory) Recount();
     return NGHTTP2_ERR_DEFERRED;
   }
   if (n > 0) *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
@@ -276,7 +297,8 @@ ssize_t Http2Response::Provide(size_t length, uint32_t* flags) {
 
 void Http2Response::MoveOut(OutBuffer& out, size_t length) {
   out_.MoveTo(out, length);
-  AddQueued(-static_cast<ptrdiff_t>(length));
+  if (state_.size_class == SizeClass::kStream) out_.Shrink();  // a stream may be idle for days
+  Recount();
 }
 
 void Http2Response::HttpContinue() {
@@ -298,9 +320,9 @@ void Http2Response::HttpHead(HttpResponse response, bool whole, bool without_bod
   if (whole && !bodyless) head.push_back(Nv("content-length", length, NGHTTP2_NV_FLAG_NO_COPY_NAME));
   state_.is_http = true;
   state_.head_sent = true;
-  state_.finishing = whole;
+  if (whole) SetFinishing();
   if (bodyless || without_body || (whole && response.body.size() == 0)) {
-    state_.finishing = true;
+    SetFinishing();
     nghttp2_submit_response(session_->frames(), id_, head.data(), head.size(), nullptr);
   } else {
     if (!whole && !state_.counts_by_size) CountAsStream();
@@ -319,7 +341,7 @@ void Http2Response::HttpBody(Message part) {
 
 void Http2Response::HttpEnd() {
   if (session_ == nullptr || state_.finishing) return;
-  state_.finishing = true;
+  SetFinishing();
   Wake();
 }
 

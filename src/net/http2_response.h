@@ -39,6 +39,7 @@ class Http2Response {
   void CountBySize(SizeClass at_least);
   // From now on `stats` counts the messages.
   void CountIn(MethodStats::Cell* stats) { state_.stats = stats; }
+  SizeClass size_class() const { return state_.size_class; }
   // As UnaryCall::Expect.
   void Expect(size_t bytes);
 
@@ -76,9 +77,14 @@ class Http2Response {
   // to the connection's output.
   ssize_t Provide(size_t length, uint32_t* flags);
   void MoveOut(OutBuffer& out, size_t length);
+  // After Provide has returned NGHTTP2_ERR_DEFERRED: the memory that it lacks for the next messages, or 0.
+  // OnMemory makes them.
+  size_t lacked_bytes() const;
+  void OnMemory();
 
  private:
-  void AddQueued(ptrdiff_t bytes);
+  void Recount();
+  void SetFinishing();
   void SetSizeClass(SizeClass size);
   void ShareConnection();
   void Enqueue(Message message, bool framed);
@@ -107,9 +113,14 @@ class Http2Response {
     size_t made = 0;
     size_t to_make_bytes = 0;
     size_t shared_bytes = 0;  // the part of to_make_bytes that sources produce
-    size_t queued_bytes = 0;  // that the session counts
+    // What the session counts: all data that wait for the client, the memory of out_ or of what is expected, and the
+    // remaining memory. A stream may wait for the second kind to be sent, so that has nothing of to_make.
+    size_t waiting_bytes = 0;
+    size_t counted_bytes = 0;
+    size_t pinned_bytes = 0;
     SizeClass size_class = SizeClass::kSmall;
     bool counts_by_size = false;
+    bool lacks_memory = false;  // so to_make does not wait for the client
     bool is_http = false;
     bool head_sent = false;
     bool deferred = false;  // nghttp2 asks for data again only after nghttp2_session_resume_data

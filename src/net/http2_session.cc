@@ -11,8 +11,8 @@
 namespace kvd::net {
 namespace {
 
-// Nothing more is read while the socket is full, and this many frames without data wait for it. They go before all
-// data, so large responses do not cause that. A client that does not read would otherwise let them pile up.
+// Nothing more is read while the socket is full, and a refusal or this many frames without data wait for it. They go
+// before all data, so large responses do not cause that. A client that does not read would otherwise let them pile up.
 constexpr size_t kCongestedFrames = 10'000;
 // How long a client may take to answer the ping after the first GOAWAY.
 constexpr base::Nanos kDrainNoticeTime = std::chrono::seconds(1);
@@ -59,8 +59,9 @@ struct Http2Callbacks {
 
   static int SendData(nghttp2_session*, nghttp2_frame*, const uint8_t* header, size_t length,
                       nghttp2_data_source* source, void* user) {
-    OutBuffer& out = *static_cast<Http2Session*>(user)->out_;
-    if (out.size() >= Session::kOutputBytes) return NGHTTP2_ERR_WOULDBLOCK;
+    const auto* session = static_cast<Http2Session*>(user);
+    OutBuffer& out = *session->out_;
+    if (out.size() >= session->output_bytes_) return NGHTTP2_ERR_WOULDBLOCK;
     out.AppendCopy(View(header, 9));
     static_cast<Http2Stream*>(source->ptr)->MoveOut(out, length);
     return 0;
@@ -197,7 +198,7 @@ std::unique_ptr<Session> NewHttp2Session(Connection& connection) {
 
 Http2Session::Http2Session(Connection& connection)
     : connection_(connection),
-      unsent_(options().max_unsent_bytes),
+      unsent_(options().max_unsent_bytes, connection.memory()),
       ping_policy_(options().keepalive_min_time, options().keepalive_permit_without_stream),
       last_received_(connection.thread().Now()) {
   int result = nghttp2_session_server_new2(&frames_, Http2Callbacks::Table(), this, Options());
@@ -246,8 +247,10 @@ void Http2Session::Produce(OutBuffer& out) {
   if (!established_ && shunned()) return;
   out_ = &out;
   output_at_ = base::Nanos(0);
+  output_bytes_ = connection_.output_bytes();
   if (nghttp2_session_send(frames_) != 0) going_away_ = true;
   out_ = nullptr;
+  if (has_unsent_refusal_) has_unsent_refusal_ = nghttp2_session_get_outbound_queue_size(frames_) > 0;
   RunDeferred();
 }
 
@@ -270,6 +273,7 @@ void Http2Session::UseRoom() {
     const Http2Stream::Ref stream(unsent_.TakeNext());
     if (stream.get() == nullptr) return;
     stream->OnRoom();
+    memory().Settle();
   }
 }
 
@@ -279,16 +283,12 @@ void Http2Session::BeginTurn() {
   RunDeferred();
 }
 
-size_t Http2Session::HeldByCallsBefore(base::Nanos time) const {
-  size_t bytes = 0;
-  for (const Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) {
-    if (stream->call_.received < time) bytes += kStreamBytes + stream->call_.input_bytes;
-  }
-  return bytes;
-}
-
-void Http2Session::EndLargeRequests() {
-  for (Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) stream->EndIfLarge();
+ConnectionLoad Http2Session::load() const {
+  const size_t huge = unsent_.bytes(SizeClass::kHuge);
+  return {.held = {.requests = input_bytes_[0] + input_bytes_[1],
+                   .responses = unsent_.bytes() - huge,
+                   .other = huge + pinned_bytes_},
+          .waiting = waiting_bytes_ + kFrameBytes * nghttp2_session_get_outbound_queue_size(frames_)};
 }
 
 void Http2Session::EndLateRequests() {
@@ -309,7 +309,8 @@ bool Http2Session::finished() const {
 }
 
 bool Http2Session::congested(bool blocked) const {
-  return blocked && nghttp2_session_get_outbound_queue_size(frames_) > kCongestedFrames;
+  return blocked &&
+         (has_unsent_refusal_ || nghttp2_session_get_outbound_queue_size(frames_) > kCongestedFrames);
 }
 
 void Http2Session::OnPing(const nghttp2_frame& frame) {

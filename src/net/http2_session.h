@@ -6,6 +6,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -32,20 +33,13 @@ class Http2Session final : public Session, public WheelTimer {
   void Produce(OutBuffer& out) override;
   bool finished() const override;
   bool congested(bool blocked) const override;
-  ConnectionLoad load() const override {
-    return {queued_bytes_ - shared_bytes_ + input_bytes_ + CallBytes(),
-            queued_bytes_ - expected_bytes_ + kFrameBytes * nghttp2_session_get_outbound_queue_size(frames_)};
-  }
-  size_t HeldByCallsBefore(base::Nanos time) const override;
+  ConnectionLoad load() const override;
   void BeginTurn() override;
-  void EndLargeRequests() override;
   void Drain() override;
   bool shunned() const override;
   bool busy() const override;
   void Lost() override;
 
-  // What a stream takes without long headers and data.
-  static constexpr size_t kStreamBytes = 4096;
   // What a queued frame without data has at least. Responses without data wait for the client too.
   static constexpr size_t kFrameBytes = 16;
 
@@ -54,20 +48,39 @@ class Http2Session final : public Session, public WheelTimer {
   Connection& connection() { return connection_; }
   const FrontDoorOptions& options() const { return connection_.config().options; }
   void OutputReady() { connection_.OutputReady(); }
-  // Changes the number of queued output bytes.
-  void AddQueued(ptrdiff_t bytes, SizeClass size) {
-    queued_bytes_ += static_cast<size_t>(bytes);
-    unsent_.Add(size, bytes);
-    if (bytes > 0 && size != SizeClass::kStream) CountInTurn(static_cast<size_t>(bytes));
-    // The next large answer of this thread may come before the connection is flushed.
-    if (bytes > static_cast<ptrdiff_t>(base::MemoryBudget::kSmallBytes)) connection_.ChargeMemory();
+  // By how many bytes the figures of a response have changed (Http2Response::Recount).
+  struct OutputChange {
+    ptrdiff_t counted;
+    ptrdiff_t waiting;
+    ptrdiff_t pinned;
+  };
+  void AddOutput(SizeClass size, OutputChange change) {
+    unsent_.Add(size, change.counted);
+    waiting_bytes_ += static_cast<size_t>(change.waiting);
+    pinned_bytes_ += static_cast<size_t>(change.pinned);
+    // To begin a long response is work too.
+    const ptrdiff_t work =
+        change.counted >= static_cast<ptrdiff_t>(kTurnBytes) ? change.counted : change.waiting;
+    if (work > 0 && size != SizeClass::kStream) CountInTurn(static_cast<size_t>(work));
+    if (change.counted <= 0) return;
+    // Many connections of this thread may respond before this one is flushed.
+    uncharged_bytes_ += static_cast<size_t>(change.counted);
+    if (uncharged_bytes_ < base::MemoryCharge::kStepBytes) return;
+    uncharged_bytes_ = 0;
+    connection_.ChargeMemory();
   }
-  // Changes how many of the queued bytes do not exist yet, or belong to many streams.
-  void AddShared(ptrdiff_t bytes) { shared_bytes_ += static_cast<size_t>(bytes); }
-  // Changes how many of the queued bytes are only announced (UnaryCall::Expect).
-  void AddExpected(ptrdiff_t bytes) { expected_bytes_ += static_cast<size_t>(bytes); }
-  // Changes the number of bytes that requests take.
-  void AddInput(ptrdiff_t bytes) { input_bytes_ += static_cast<size_t>(bytes); }
+  // Changes the number of bytes that calls and their requests take.
+  void AddInput(CallKind kind, ptrdiff_t bytes) {
+    input_bytes_[static_cast<size_t>(kind)] += static_cast<size_t>(bytes);
+  }
+  // Changes how many of them belong to long requests that have arrived, and whose calls run or wait.
+  void AddArrived(ptrdiff_t bytes) { arrived_bytes_ += static_cast<size_t>(bytes); }
+  // Whether the calls of this kind are within the connection's share of the memory.
+  bool MayHold(CallKind kind, size_t more = 0) {
+    return memory().MayHold(kind, input_bytes_[static_cast<size_t>(kind)], more);
+  }
+  // A stream stays in memory until its refusal is sent.
+  void OnRefused() { has_unsent_refusal_ = true; }
   // Returns null if there is no such method. Most clients call the same method again and again.
   const GrpcMethod* FindMethod(std::string_view path) {
     if (last_method_ == nullptr || last_method_->name != path) {
@@ -75,23 +88,7 @@ class Http2Session final : public Session, public WheelTimer {
     }
     return last_method_;
   }
-  const ConnectionMemory& memory() const { return connection_.memory(); }
-  // Changes how many bytes the calls take that may stay open for long: bidirectional streams, and calls with
-  // long headers.
-  void AddLasting(ptrdiff_t bytes) { lasting_bytes_ += static_cast<size_t>(bytes); }
-  // True if another such call may begin. Otherwise a client could use up the memory with idle streams, which
-  // cost it a few bytes each.
-  bool MayHoldMore() const {
-    return lasting_bytes_ < base::MemoryBudget::kMuchBytes || memory().budget().HasRoomForMore();
-  }
-  // Whether the connection may have another call. Its calls leave half of the memory to the others. A bidirectional
-  // stream has a margin, so that a client's own burst keeps no renewal out.
-  bool HasShareFor(bool bidi) const {
-    const size_t limit = memory().budget().limit();
-    return CallBytes() <= lasting_bytes_ + limit / 2 + (bidi ? limit / 16 : 0);
-  }
-  // A cancelled call keeps a copy until its handler has released it. So its memory still counts for the connection.
-  const std::shared_ptr<const void>& cancelled_calls() const { return cancelled_calls_; }
+  ConnectionMemory& memory() { return connection_.memory(); }
   // A stream that waits there gets OnRoom as soon as it is this connection's turn too.
   UnsentResponses& unsent() { return unsent_; }
   bool HasTurn() const { return turn_bytes_ < kTurnBytes; }
@@ -118,6 +115,7 @@ class Http2Session final : public Session, public WheelTimer {
   // frames, which nghttp2 does not allow within its callbacks.
   void Defer(Http2Stream* stream) { deferred_.push_back(Http2Stream::Ref(stream)); }
   OutBuffer& out() { return *out_; }
+  size_t output_bytes() const { return output_bytes_; }
 
  private:
   friend struct Http2Callbacks;
@@ -144,12 +142,11 @@ class Http2Session final : public Session, public WheelTimer {
   void OnTimer() override;
   void ArmKeepalive();
   void RunDeferred();
-  // While memory is short, large requests arrive only as fast as earlier ones end. Responses do not count here.
-  bool MayReceive() const {
-    return input_bytes_ < base::MemoryBudget::kMuchBytes || memory().budget().HasRoomForMore();
-  }
-  size_t CallBytes() const {
-    return (stream_count_ + static_cast<size_t>(cancelled_calls_.use_count() - 1)) * kStreamBytes;
+  // A connection that could exceed its share sends large requests only as fast as earlier ones end.
+  bool MayReceive() {
+    constexpr size_t kWorthWaitingBytes = size_t{1} << 20;
+    return arrived_bytes_ < kWorthWaitingBytes ||
+           MayHold(CallKind::kShort, options().connection_window_bytes);
   }
   void UseRoom();
   void EndLateRequests();
@@ -166,17 +163,18 @@ class Http2Session final : public Session, public WheelTimer {
   // The stream of the newest request, or null. Most frames that arrive belong to it, so they need no lookup.
   Http2Stream* received_stream_ = nullptr;
   size_t stream_count_ = 0;
-  size_t queued_bytes_ = 0;  // output of all streams
   UnsentResponses unsent_;
   size_t turn_bytes_ = 0;  // of answers since the last turn began
   base::Nanos turn_begun_{0};
   uint32_t calls_ = 0;
-  const std::shared_ptr<const void> cancelled_calls_ = std::make_shared<char>();
   uint64_t received_bytes_ = 0;
-  size_t shared_bytes_ = 0;    // see AddShared
-  size_t expected_bytes_ = 0;  // see AddExpected
-  size_t input_bytes_ = 0;     // of requests, without kStreamBytes of each
-  size_t lasting_bytes_ = 0;   // see AddLasting
+  size_t output_bytes_ = kOutputBytes;  // Connection::output_bytes at the last Produce
+  size_t waiting_bytes_ = 0;            // see OutputChange
+  size_t pinned_bytes_ = 0;
+  size_t uncharged_bytes_ = 0;           // by which responses have grown since AddOutput has charged them
+  std::array<size_t, 2> input_bytes_{};  // by CallKind
+  size_t arrived_bytes_ = 0;             // see AddArrived
+  bool has_unsent_refusal_ = false;
   // Bytes that arrived while MayReceive() was false. The client's window for the connection is not renewed for
   // them until it is true again.
   size_t withheld_bytes_ = 0;

@@ -23,6 +23,10 @@ constexpr size_t kKeptStreamBytes = size_t{16} * 1024;  // a pooled stream keeps
 constexpr size_t kPooledLargeStreams = 64;
 constexpr size_t kSmallStreamBytes = 8192;
 
+// What a call takes, with headers and a message of up to kShortInputBytes each. So a renewal adds nothing to its stream.
+constexpr size_t kStreamBytes = 4096;
+constexpr size_t kShortInputBytes = 1024;
+
 // The longest response message. grpc-go's servers have the same limit.
 constexpr uint64_t kMaxSendBytes = INT32_MAX;
 
@@ -71,6 +75,8 @@ Http2Stream* Http2Stream::New(Http2Session& session, int32_t id) {
   stream->high_bytes_ = session.options().stream_high_bytes;
   stream->memory_ = &session.memory().budget();
   stream->id_ = id;
+  stream->call_.input_bytes = kStreamBytes;
+  session.AddInput(CallKind::kShort, kStreamBytes);
   stream->call_.peer = session.connection().peer();
   stream->call_.certificate_name = session.connection().certificate_name();
   return stream;
@@ -108,32 +114,41 @@ size_t Http2Stream::Reset() {
 
 bool Http2Stream::OnHeader(std::string_view name, std::string_view value) {
   headers_.Add(name, value);
+  if (headers_.list_bytes() > kShortInputBytes) CountInput();
   return headers_.list_bytes() <= session_->options().max_header_list_bytes;
 }
 
-// Reports what the request takes to the session, beyond Http2Session::kStreamBytes.
-void Http2Stream::CountInput() {
-  const size_t bytes = headers_.list_bytes() + assembler_.message().size() + held_.size() + body_.size() +
-                       (call_.body_stream == nullptr ? 0 : call_.body_stream->held_bytes());
-  session_->AddInput(static_cast<ptrdiff_t>(bytes) - static_cast<ptrdiff_t>(call_.input_bytes));
-  call_.input_bytes = bytes;
+// Reports what the call and its request take to the session. Returns true if that has grown.
+bool Http2Stream::CountInput() {
+  const auto excess = [](size_t bytes) { return bytes - std::min(bytes, kShortInputBytes); };
+  const size_t data = assembler_.message().size() + held_.size() + body_.size() +
+                      (call_.body_stream == nullptr ? 0 : call_.body_stream->held_bytes());
+  size_t bytes = kStreamBytes + excess(headers_.list_bytes()) + excess(data);
+  // The handler of a plain request has a call of its own, and a decoded copy of the request.
+  if (call_.mode == Mode::kHttp) bytes *= 2;
+  const auto growth = static_cast<ptrdiff_t>(bytes - std::exchange(call_.input_bytes, bytes));
+  session_->AddInput(call_.kind, growth);
+  return growth > 0;
 }
 
-// Ends an incomplete request, because there is no memory for the rest of it.
-void Http2Stream::RefuseForMemory() {
+// Ends a request that has grown beyond the connection's share of the memory, and then returns false.
+bool Http2Stream::LimitInput() {
+  if (!CountInput() || session_->MayHold(call_.kind)) return true;
   const std::string why = memory_->Refuse(base::MemoryBudget::Refusal::kRequest);
-  if (call_.mode == Mode::kHttp) return RefuseHttp(503);
-  GiveUp(StatusCode::kResourceExhausted, why);
-  call_.mode = Mode::kRefused;
-  DropRequest();
+  if (call_.body_stream != nullptr) {
+    call_.body_stream->End(absl::ResourceExhaustedError(why));
+    CountInput();
+  } else if (call_.mode == Mode::kHttp) {
+    RefuseHttp(503);
+  } else {
+    GiveUp(StatusCode::kResourceExhausted, why);
+    call_.mode = Mode::kRefused;
+    DropRequest();
+  }
+  return false;
 }
 
 void Http2Stream::OnRequest() {
-  if (headers_.list_bytes() > Http2Session::kStreamBytes) {
-    CountInput();
-    // Thousands of long headers fit into one read, because HPACK compresses them. HasMemory must see them.
-    session_->connection().ChargeMemory();
-  }
   if (IsGrpcContentType(headers_.content_type()) && session_->connection().listen().grpc) {
     StartGrpc();
     if (call_.mode == Mode::kRefused) DropRequest();
@@ -145,8 +160,9 @@ void Http2Stream::OnRequest() {
 // Frees what has arrived of a refused request. The refusal can wait for its client for a long time.
 void Http2Stream::DropRequest() {
   if (session_ == nullptr) return;
+  session_->OnRefused();
   // The handler of a bidirectional stream may still read its headers, on any thread.
-  if (headers_.list_bytes() > Http2Session::kStreamBytes && !call_.bidi) {
+  if (headers_.list_bytes() > kStreamBytes && !call_.bidi) {
     if (call_.grpc == nullptr) {
       headers_.Clear(0);
     } else {
@@ -156,17 +172,17 @@ void Http2Stream::DropRequest() {
   std::string().swap(body_);
   std::string().swap(held_);
   assembler_.Reset(0);
-  if (call_.input_bytes > 0) CountInput();
+  assembler_.DropMessage();
+  CountInput();
 }
 
-// Returns false if there is no memory for the call. `bidi`: it is a bidirectional stream.
-bool Http2Stream::HasMemory(bool bidi) {
-  if (!session_->memory().MayCall() || !session_->HasShareFor(bidi)) return false;
-  if (!bidi && headers_.list_bytes() <= Http2Session::kStreamBytes) return true;
-  if (!session_->MayHoldMore()) return false;
-  call_.lasting_bytes = Http2Session::kStreamBytes + call_.input_bytes;
-  session_->AddLasting(static_cast<ptrdiff_t>(call_.lasting_bytes));
-  return true;
+// Returns false if there is no memory for the call.
+bool Http2Stream::Admit(CallKind kind) {
+  if (kind != call_.kind) {
+    session_->AddInput(std::exchange(call_.kind, kind), -static_cast<ptrdiff_t>(call_.input_bytes));
+    session_->AddInput(kind, static_cast<ptrdiff_t>(call_.input_bytes));
+  }
+  return session_->MayHold(kind);
 }
 
 void Http2Stream::StartGrpc() {
@@ -209,10 +225,8 @@ void Http2Stream::StartGrpc() {
     response_.Close(StatusCode::kDeadlineExceeded, "context deadline exceeded");
     return;
   }
-  if (const bool bidi = call_.grpc->kind == GrpcMethod::Kind::kBidi; !HasMemory(bidi)) {
-    std::string why = memory_->Refuse(base::MemoryBudget::Refusal::kCall);
-    if (!session_->HasShareFor(bidi)) why += ". The running calls of one connection may take half of it";
-    response_.Close(StatusCode::kResourceExhausted, why);
+  if (!Admit(call_.grpc->kind == GrpcMethod::Kind::kBidi ? CallKind::kLasting : CallKind::kShort)) {
+    response_.Close(StatusCode::kResourceExhausted, memory_->Refuse(base::MemoryBudget::Refusal::kCall));
     return;
   }
   assembler_.Reset(session_->options().max_receive_message_bytes);
@@ -257,15 +271,12 @@ void Http2Stream::SetUnfinished(bool unfinished) {
   if (!unfinished) return;
   call_.unfinished_since = session_->last_received();
   call_.unfinished_offset = session_->received_bytes();
-  call_.unfinished_bytes = 0;
 }
 
 void Http2Stream::EndIfLate(base::Nanos now) {
   if (!call_.unfinished || response_.finishing() || call_.mode == Mode::kRefused) return;
   const FrontDoorOptions& options = session_->options();
   if (now < call_.unfinished_since + options.request_timeout) return;
-  // What large requests hold is given back soon while memory is short.
-  if (IsLarge() && !memory_->HasRoomForLarge()) return RefuseForMemory();
   // The requests of a client share its link, so the bytes of all of them count.
   if (now < call_.unfinished_since + options.TimeFor(session_->received_bytes() - call_.unfinished_offset))
     return;
@@ -277,11 +288,10 @@ void Http2Stream::EndIfLate(base::Nanos now) {
 }
 
 void Http2Stream::OnData(std::string_view data) {
-  call_.unfinished_bytes += data.size();
   TakeData(data);
-  if (session_ == nullptr || call_.unfinished_bytes <= Http2Session::kStreamBytes) return;
-  CountInput();
-  EndIfLarge();
+  // A request that has arrived whole is counted already, and its handler may have it.
+  if (session_ != nullptr && (call_.unfinished || call_.kind == CallKind::kLasting || !held_.empty()))
+    LimitInput();
 }
 
 void Http2Stream::TakeData(std::string_view data) {
@@ -351,13 +361,16 @@ void Http2Stream::FeedGrpc(std::string_view data) {
 }
 
 void Http2Stream::OnMessage() {
+  // After the decompression, which can make a short message long.
+  if (!LimitInput()) return;
   call_.got_message = true;
   SetUnfinished(false);
   if (call_.bidi) {
     if (call_.stats != nullptr) call_.stats->Receive(assembler_.message().size());
     if (call_.handler != nullptr) call_.handler->OnMessage(assembler_.message());
+    assembler_.DropMessage();
   } else {
-    Await(SizeClass::kSmall, nullptr);
+    AwaitBeginning();
   }
 }
 
@@ -393,26 +406,45 @@ void Http2Stream::BeginCall() {
 bool Http2Stream::AskForRoom() {
   if (session_ == nullptr) return true;
   response_.CountBySize(SizeClass::kSmall);
-  return session_->HasTurn() && session_->unsent().HasRoomForAnySize();
+  const bool has_room = session_->HasTurn() && session_->unsent().HasRoomForAnySize();
+  call_.has_room.store(has_room, std::memory_order_relaxed);
+  return has_room;
 }
 
 void Http2Stream::WhenRoom(size_t bytes, base::Task task) {
   if (session_ == nullptr) return;
   response_.CountBySize(SizeClassOf(bytes));
-  Await(SizeClassOf(bytes), std::move(task));
+  call_.has_room.store(true, std::memory_order_relaxed);  // when the task runs
+  Await(bytes, std::move(task));
 }
 
-// `task` null: BeginCall.
-void Http2Stream::Await(SizeClass size, base::Task task) {
-  if (session_->HasTurn() && session_->unsent().HasRoom(size)) return task ? task() : BeginCall();
+void Http2Stream::Reserve(size_t bytes, base::Task task) {
+  WhenRoom(bytes, [this, bytes, go_on = std::move(task)]() mutable {
+    Expect(bytes);
+    go_on();
+  });
+}
+
+void Http2Stream::AwaitBeginning() {
+  call_.arrived_bytes = call_.input_bytes - kStreamBytes;
+  session_->AddArrived(static_cast<ptrdiff_t>(call_.arrived_bytes));
+  Await(0, nullptr);
+}
+
+// `task` null: BeginCall. Its response counts as a small one until the handler says more.
+void Http2Stream::Await(size_t bytes, base::Task task) {
+  const SizeClass size = task ? response_.size_class() : SizeClass::kSmall;
+  if (session_->HasTurn() && session_->unsent().HasRoom(size, bytes)) return task ? task() : BeginCall();
   call_.when_room = std::move(task);
   call_.waits_for = size;
-  session_->unsent().Await(size, id_, this);
+  session_->unsent().Await(size, id_, this, bytes);
+  session_->OutputReady();  // which lets the connection wait for memory
 }
 
 void Http2Stream::OnRoom() {
-  call_.waits_for.reset();
+  const std::optional<SizeClass> size = std::exchange(call_.waits_for, std::nullopt);
   base::Task task = std::exchange(call_.when_room, nullptr);
+  if (!task && size == SizeClass::kStream) return response_.OnMemory();
   if (!response_.finishing()) task ? task() : BeginCall();
 }
 
@@ -422,7 +454,7 @@ void Http2Stream::OnRequestEnd() {
     call_.body_stream->End(absl::OkStatus());
   } else if (call_.mode == Mode::kHttp) {
     SetUnfinished(false);
-    Await(SizeClass::kSmall, nullptr);
+    AwaitBeginning();
   } else if (held_.empty()) {
     DeliverEnd();
   }
@@ -446,7 +478,7 @@ void Http2Stream::DeliverHeld() {
   std::string data;
   data.swap(held_);
   if (!data.empty()) FeedGrpc(data);
-  if (call_.input_bytes != 0 && session_ != nullptr) CountInput();
+  if (!data.empty() && session_ != nullptr) CountInput();
   if (held_.empty() && call_.request_ended && session_ != nullptr) DeliverEnd();
 }
 
@@ -480,15 +512,16 @@ void Http2Stream::GiveUp(StatusCode code, std::string_view text) {
 void Http2Stream::OnClosed() {
   Disarm();
   bool complete = response_.finishing() && !response_.has_unsent_data();
-  if (!complete) {
-    call_.cancelled.store(true, std::memory_order_relaxed);
-    call_.counted_as_cancelled = session_->cancelled_calls();
-  }
+  if (!complete) call_.cancelled.store(true, std::memory_order_relaxed);
   if (call_.grpc != nullptr) Report();
   response_.Detach();
   if (const std::shared_ptr<BodyStream> body = std::move(call_.body_stream)) body->Detach();
-  session_->AddInput(-static_cast<ptrdiff_t>(call_.input_bytes));
-  session_->AddLasting(-static_cast<ptrdiff_t>(call_.lasting_bytes));
+  session_->AddInput(call_.kind, -static_cast<ptrdiff_t>(call_.input_bytes));
+  session_->AddArrived(-static_cast<ptrdiff_t>(call_.arrived_bytes));
+  // A handler that has responded to a unary call lets go of it at once.
+  if ((call_.mode != Mode::kUnary || cancelled()) && refs_.load(std::memory_order_relaxed) > 1) {
+    call_.ended = session_->memory().ChargeEnded(call_.kind, call_.input_bytes, call_.expected_bytes);
+  }
   SetUnfinished(false);
   if (call_.waits_for) session_->unsent().StopWaiting(*call_.waits_for, id_);
   const bool callbacks = cancelled() || call_.on_cancelled || call_.when_room || events() != nullptr;
@@ -679,6 +712,16 @@ void Http2Stream::TakeParts() {
   }
 }
 
+ssize_t Http2Stream::Provide(size_t length, uint32_t* flags) {
+  const ssize_t result = response_.Provide(length, flags);
+  if (result != NGHTTP2_ERR_DEFERRED || call_.waits_for) return result;
+  if (const size_t bytes = response_.lacked_bytes(); bytes > 0) {
+    call_.waits_for = SizeClass::kStream;
+    session_->unsent().Await(SizeClass::kStream, id_, this, bytes);
+  }
+  return result;
+}
+
 void Http2Stream::MoveOut(OutBuffer& out, size_t length) {
   response_.MoveOut(out, length);
   if (call_.mode == Mode::kHttp) {
@@ -697,13 +740,14 @@ void Http2Stream::StartHttp() {
   call_.received = session_->last_received();
   call_.mode = Mode::kHttp;
   const Connection& connection = session_->connection();
+  const bool streams =
+      connection.config().router.StreamsBody(headers_.path()) && !headers_.Find("content-length");
+  CountInput();
+  if (!Admit(streams ? CallKind::kLasting : CallKind::kShort)) {
+    memory_->Refuse(base::MemoryBudget::Refusal::kCall);
+    return RefuseHttp(503);
+  }
   if (connection.listen().http && connection.config().methods.Find(headers_.path()) == nullptr) {
-    const bool streams =
-        connection.config().router.StreamsBody(headers_.path()) && !headers_.Find("content-length");
-    if (!HasMemory(/*bidi=*/streams)) {
-      memory_->Refuse(base::MemoryBudget::Refusal::kCall);
-      return RefuseHttp(503);
-    }
     SetUnfinished(!streams);
     if (HasHttpToken(headers_.Find("expect").value_or(""), "100-continue")) response_.HttpContinue();
     if (streams) StreamHttpBody();
@@ -720,7 +764,7 @@ void Http2Stream::StartHttp() {
 
 void Http2Stream::StreamHttpBody() {
   response_.CountAsStream();
-  call_.body_stream = std::make_shared<BodyStream>(*thread_, session_->options(), *memory_, [this] {
+  call_.body_stream = std::make_shared<BodyStream>(*thread_, session_->options(), [this] {
     CountInput();
     Consume(std::exchange(call_.streamed_bytes, 0));
   });

@@ -74,7 +74,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void RunCallbacks();
 
   // As in Http2Response.
-  ssize_t Provide(size_t length, uint32_t* flags) { return response_.Provide(length, flags); }
+  ssize_t Provide(size_t length, uint32_t* flags);
   void MoveOut(OutBuffer& out, size_t length);
 
   int32_t id() const { return id_; }
@@ -83,12 +83,6 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void OnRoom();
   // Ends an incomplete request whose time limit has passed.
   void EndIfLate(base::Nanos now);
-  // Ends an incomplete request that takes much, if memory is short.
-  void EndIfLarge() {
-    if (call_.body_stream != nullptr) call_.body_stream->EndIfLarge();
-    if (call_.unfinished && !response_.finishing() && IsLarge() && !memory_->HasRoomForLarge())
-      RefuseForMemory();
-  }
 
   // UnaryCall::State and CallContext.
   std::string_view method() const override { return headers_.path(); }
@@ -99,9 +93,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     return call_.certificate_name == nullptr ? std::string_view() : *call_.certificate_name;
   }
   bool cancelled() const override { return call_.cancelled.load(std::memory_order_relaxed); }
-  bool IsMemoryShort() const override { return memory_->IsShort(); }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
-    return memory_->RefuseAnswer(bytes);
+    return memory_->RefuseAnswer(bytes, call_.has_room.load(std::memory_order_relaxed));
   }
   base::Executor& executor() const override { return *thread_; }
   std::string* note() const override { return &note_; }
@@ -112,19 +105,25 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void WritePart(Message part) override;
   void BreakOff() override;
   size_t queued_bytes() const override { return call_.inbox.queued_bytes(); }
+  bool PauseForMemory() override { return call_.inbox.PauseForMemory(*memory_); }
   bool AskForRoom() override;
   void WhenRoom(size_t bytes, base::Task task) override;
-  void Expect(size_t bytes) override { response_.Expect(bytes); }
+  void Expect(size_t bytes) override {
+    call_.expected_bytes = bytes;
+    response_.Expect(bytes);
+  }
   void AddHandle() override { call_.handles.fetch_add(1, std::memory_order_relaxed); }
   void DropHandle() override;
 
   // StreamCall.
   void Write(ResponsePart part);
   void Finish(StatusCode code, std::string message);
+  void Reserve(size_t bytes, base::Task task);
   void PauseReading();
   void ResumeReading();
 
   // HttpSink.
+  size_t WriterShare() const { return memory_->WriterShare(); }
   void HttpHead(HttpResponse response, bool whole) {
     response_.HttpHead(std::move(response), whole, headers_.method() == "HEAD");
   }
@@ -158,7 +157,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void ApplyAnswer();
 
   void DropRequest();
-  bool HasMemory(bool bidi);
+  bool Admit(CallKind kind);
   void StartGrpc();
   bool PassesFilter();  // if not, the stream is reset
   void StartHttp();
@@ -166,7 +165,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void FeedGrpc(std::string_view data);
   void DeliverHeld();
   void OnMessage();
-  void Await(SizeClass size, base::Task task);
+  void Await(size_t bytes, base::Task task);
+  void AwaitBeginning();
   void BeginCall();
   void DeliverEnd();
   void StreamHttpBody();
@@ -175,9 +175,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void SetUnfinished(bool unfinished);
   void GiveUp(StatusCode code, std::string_view text);
   void Consume(size_t bytes);
-  void CountInput();
-  bool IsLarge() const { return call_.input_bytes > base::MemoryBudget::kSmallBytes; }
-  void RefuseForMemory();
+  bool CountInput();
+  bool LimitInput();
 
   WriteEvents* events() const;  // callbacks for the writer of the response, or null
   void MarkCancelled();
@@ -220,14 +219,15 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     bool end_delivered = false;
     bool got_message = false;
     bool bidi = false;
-    // A request or message has begun and is not complete: since when, Http2Session::received_bytes at that time, and how
-    // many of its own bytes have arrived.
+    // A request or message has begun and is not complete: since when, and Http2Session::received_bytes at that time.
     bool unfinished = false;
     base::Nanos unfinished_since{0};
     uint64_t unfinished_offset = 0;
-    size_t unfinished_bytes = 0;
-    size_t lasting_bytes = 0;  // that the session counts for this stream (AddLasting)
-    size_t input_bytes = 0;    // that the session counts for this stream (AddInput)
+    CallKind kind = CallKind::kShort;
+    size_t input_bytes = 0;     // that the session counts for this stream (AddInput)
+    size_t arrived_bytes = 0;   // the same for AddArrived
+    size_t expected_bytes = 0;  // see Expect
+    std::unique_ptr<EndedCall> ended;
 
     // The handler.
     std::shared_ptr<StreamHandler> handler;
@@ -237,10 +237,10 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     size_t streamed_bytes = 0;                // for which the client's window is not renewed yet
     std::atomic<bool> cancelled{false};
     std::atomic<bool> paused{false};
-    std::shared_ptr<const void> counted_as_cancelled;  // Http2Session::cancelled_calls
-    std::optional<SizeClass> waits_for;                // the session will call OnRoom
-    base::Task when_room;                              // what OnRoom runs; null: BeginCall
-    bool feeding = false;                              // FeedGrpc is running, further up the stack
+    std::atomic<bool> has_room{false};   // AskForRoom or WhenRoom has let it go on
+    std::optional<SizeClass> waits_for;  // the session will call OnRoom
+    base::Task when_room;                // what OnRoom runs; null: BeginCall, or for kStream OnMemory
+    bool feeding = false;                // FeedGrpc is running, further up the stack
     bool closed_callback_due = false;
     bool writable_callback_due = false;
 

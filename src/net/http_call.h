@@ -5,6 +5,7 @@
 // may be called from any thread.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -80,8 +81,9 @@ class HttpCall {
   virtual void EndBody() = 0;
   // Bytes of the response that the connection has not sent yet.
   virtual size_t queued_bytes() const = 0;
+  // How many bytes of the response its writer may have ready now, as far as the member's memory goes.
+  virtual size_t WriterShare() const { return SIZE_MAX; }
   // As in CallContext (net/grpc_call.h).
-  virtual bool IsMemoryShort() const { return false; }
   virtual std::optional<std::string> RefuseLongAnswer(size_t) const { return std::nullopt; }
 
   // The functions below are for the I/O thread only. The tasks are dropped if the response ends before.

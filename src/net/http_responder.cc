@@ -81,7 +81,7 @@ class HttpCallImpl final : public HttpCall {
     shared_->below = bytes;
     shared_->when_below = std::move(task);
   }
-  bool IsMemoryShort() const override { return sink_->IsMemoryShort(); }
+  size_t WriterShare() const override { return sink_->WriterShare(); }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return sink_->RefuseLongAnswer(bytes);
   }

@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include "net/connection_memory.h"
 #include "net/http_call.h"
 #include "net/io_thread.h"
 #include "net/router.h"
@@ -25,6 +26,7 @@ struct HttpCallShared {
   base::Task on_cancelled;  // these two are null once the response is complete
   base::Task when_below;
   size_t below = 0;  // when_below runs when `queued` is less
+  std::unique_ptr<EndedCall> ended;
 
   // The session has sent `bytes` of the response.
   void Sent(size_t bytes, base::Executor& thread);
@@ -44,7 +46,7 @@ class HttpSink {
   virtual void Body(Message part) = 0;
   virtual void End() = 0;
   // As in HttpCall.
-  virtual bool IsMemoryShort() const = 0;
+  virtual size_t WriterShare() const = 0;
   virtual std::optional<std::string> RefuseLongAnswer(size_t bytes) const = 0;
   virtual bool AskForRoom() = 0;
   virtual void WhenRoom(size_t bytes, base::Task task) = 0;

@@ -4,7 +4,7 @@
 
 namespace kvd::net {
 namespace {
-// An idle connection keeps a buffer of at most this size.
+// An empty buffer keeps at most this much memory.
 constexpr size_t kKeptBytes = size_t{64} * 1024;
 // Removed bytes are cleaned up when there are this many of them.
 constexpr size_t kTrimBytes = size_t{256} * 1024;
@@ -15,8 +15,13 @@ void OutBuffer::Append(const Piece& piece, std::string_view part) {
     copied_.append(part);
     return;
   }
+  Refer(piece, part, /*is_own=*/false);
+}
+
+void OutBuffer::Refer(const Piece& piece, std::string_view part, bool is_own) {
   referenced_bytes_ += part.size();
-  references_.push_back({copied_.size(), piece, part});
+  if (is_own) pinned_bytes_ += piece.size() - part.size();
+  references_.push_back({copied_.size(), piece, part, is_own});
 }
 
 void OutBuffer::Append(Message message) {
@@ -24,7 +29,7 @@ void OutBuffer::Append(Message message) {
     copied_.append(message.head());
   } else {
     Piece head(message.TakeHead());
-    Append(head, head.view());
+    Refer(head, head.view(), /*is_own=*/true);
   }
   for (const Piece& piece : message.pieces()) Append(piece, piece.view());
 }
@@ -42,7 +47,11 @@ void OutBuffer::MoveTo(OutBuffer& to, size_t bytes) {
     if (!more) break;
     std::string_view part = references_[i].part.substr(skip);
     n = std::min(left, part.size());
-    if (n > 0) to.Append(references_[i].piece, part.substr(0, n));
+    if (n == part.size() && references_[i].is_own) {
+      to.Refer(references_[i].piece, part, /*is_own=*/true);
+    } else if (n > 0) {
+      to.Append(references_[i].piece, part.substr(0, n));
+    }
     left -= n;
     skip = 0;
   }
@@ -89,6 +98,7 @@ void OutBuffer::Take(size_t bytes) {
     part_taken_ += n;
     bytes -= n;
     if (part_taken_ == reference.part.size()) {
+      if (reference.is_own) pinned_bytes_ -= reference.piece.size() - reference.part.size();
       reference.piece = Piece();
       part_taken_ = 0;
       ++references_taken_;
@@ -108,7 +118,11 @@ void OutBuffer::Clear() {
   copied_.clear();
   if (copied_.capacity() > kKeptBytes) copied_.shrink_to_fit();
   references_.clear();
-  referenced_bytes_ = taken_bytes_ = copied_taken_ = references_taken_ = part_taken_ = 0;
+  referenced_bytes_ = pinned_bytes_ = taken_bytes_ = copied_taken_ = references_taken_ = part_taken_ = 0;
+}
+
+void OutBuffer::Shrink() {
+  if (empty() && copied_.capacity() > kReferenceBytes) copied_.shrink_to_fit();
 }
 
 }  // namespace kvd::net

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/memory_budget.h"
 #include "base/mutex.h"
 #include "net/grpc_call.h"
 
@@ -60,9 +61,21 @@ class ResponseInbox {
   size_t queued_bytes() const { return queued_.load(std::memory_order_relaxed); }
   // Counts bytes that are sent without having been added.
   void CountQueued(size_t bytes) { queued_.fetch_add(bytes, std::memory_order_relaxed); }
+  // As UnaryCall::PauseForMemory.
+  bool PauseForMemory(const base::MemoryBudget& memory) {
+    if (const size_t queued = queued_bytes(); queued <= kUnpausedBytes || queued <= memory.WriterShare())
+      return false;
+    // First the mark, then the test: Sent may have come in between.
+    paused_.store(true);
+    return queued_.load() > kUnpausedBytes;
+  }
   // True if a writer that has paused may continue now.
   bool Sent(size_t bytes, size_t low_bytes) {
-    const size_t left = queued_.fetch_sub(bytes, std::memory_order_acq_rel) - bytes;
+    const size_t left = queued_.fetch_sub(bytes) - bytes;
+    if (left <= kUnpausedBytes && paused_.load()) {
+      paused_.store(false);
+      return true;
+    }
     if (left >= low_bytes || !above_high_mark_.load(std::memory_order_acquire)) return false;
     above_high_mark_.store(false, std::memory_order_release);
     return true;
@@ -71,6 +84,7 @@ class ResponseInbox {
  private:
   std::atomic<size_t> queued_{0};
   std::atomic<bool> above_high_mark_{false};
+  std::atomic<bool> paused_{false};  // for memory
   base::Mutex mutex_;
   Contents contents_ ABSL_GUARDED_BY(mutex_);
 };

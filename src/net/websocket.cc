@@ -128,12 +128,12 @@ class BeastWebSocket final : public WebSocket, public std::enable_shared_from_th
     Read();
   }
 
-  void Write(std::string_view text) override {
+  void Write(std::string_view text, size_t most_held) override {
     while (!text.empty()) {
       const size_t end = std::min(text.find('\n'), text.size());
       line_.append(text.substr(0, end));
       const bool is_complete = end < text.size();
-      if (is_complete || line_.size() >= kLongestFrame) SendLine(is_complete);
+      if (is_complete || line_.size() >= std::min(kLongestFrame, most_held)) SendLine(is_complete);
       text.remove_prefix(is_complete ? end + 1 : end);
     }
   }

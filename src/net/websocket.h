@@ -46,8 +46,9 @@ class WebSocket {
 
   // Reads on. The host calls it when it may have input again.
   virtual void Continue() = 0;
-  // Sends each complete line as a message, without its line feed.
-  virtual void Write(std::string_view text) = 0;
+  // Sends each complete line as a message, without its line feed. A line goes out in fragments if more than `most_held`
+  // bytes of it would have to wait for its end.
+  virtual void Write(std::string_view text, size_t most_held) = 0;
   // Sends the rest of the text, and closes the WebSocket. No other function may follow.
   virtual void Close() = 0;
   // Of a line that is not complete.

@@ -128,6 +128,8 @@ class ApplyBatch {
   bool Commit(AppliedState applied);
   // Whether the effect of an operation has depended on a damaged record.
   bool spoiled() const;
+  // Of the records that have been put. They are in memory until the commit.
+  size_t record_bytes() const;
 
  private:
   friend class Store;

@@ -77,8 +77,9 @@ void FakeUnaryCall::TakeMore(size_t bytes) {
   if (events_ == nullptr || cancelled_) return;
   if (queued_ == 0 && reply_.size() >= announced_) {
     Finish();
-  } else if (above_high_mark_ && queued_ < net::FrontDoorOptions().stream_low_bytes) {
-    above_high_mark_ = false;
+  } else if (paused_ ? queued_ <= net::kUnpausedBytes
+                     : above_high_mark_ && queued_ < net::FrontDoorOptions().stream_low_bytes) {
+    above_high_mark_ = paused_ = false;
     io_.Post([events = events_] { events->OnWritable(); });
   }
 }

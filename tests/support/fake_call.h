@@ -62,7 +62,7 @@ class FakeUnaryCall final : public net::UnaryCall::State, public std::enable_sha
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return bytes > memory_ ? std::optional<std::string>("out of memory") : std::nullopt;
   }
-  bool IsMemoryShort() const override { return memory_short_; }
+  bool PauseForMemory() override { return paused_ = memory_short_ && queued_ > net::kUnpausedBytes; }
   base::Executor& executor() const override { return io_; }
   std::string_view request() const override { return request_; }
   void OnCancelled(base::Task task) override { on_cancelled_ = std::move(task); }
@@ -92,6 +92,7 @@ class FakeUnaryCall final : public net::UnaryCall::State, public std::enable_sha
   std::optional<size_t> room_;  // none: no limit
   size_t memory_ = SIZE_MAX;
   bool memory_short_ = false;
+  bool paused_ = false;  // for memory
   size_t queued_ = 0;
   bool above_high_mark_ = false;  // OnWritable is due when little is queued
   uint64_t announced_ = 0;

@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "base/memory_budget.h"
+#include "base/strings.h"
+#include "net/front_door.h"
 
 namespace kvd::server {
 
@@ -36,7 +38,7 @@ void FinishMalformed(net::StreamCall& call) {
 }
 
 bool RefuseForMemory(const net::UnaryCall& call, size_t bytes) {
-  if (bytes <= base::MemoryBudget::kSmallBytes) return false;
+  if (bytes <= base::MemoryBudget::kOwnBytes) return false;
   std::optional<std::string> why = call.context().RefuseLongAnswer(bytes);
   if (!why) return false;
   call.Fail(net::StatusCode::kResourceExhausted, *std::move(why));
@@ -44,7 +46,7 @@ bool RefuseForMemory(const net::UnaryCall& call, size_t bytes) {
 }
 
 bool RefuseForMemory(net::StreamCall& call, size_t bytes) {
-  if (bytes <= base::MemoryBudget::kSmallBytes) return false;
+  if (bytes <= base::MemoryBudget::kOwnBytes) return false;
   std::optional<std::string> why = call.RefuseLongAnswer(bytes);
   if (!why) return false;
   call.Finish(net::StatusCode::kResourceExhausted, *std::move(why));
@@ -52,11 +54,14 @@ bool RefuseForMemory(net::StreamCall& call, size_t bytes) {
 }
 
 bool RefuseForMemory(net::StreamCall& call) {
-  return RefuseForMemory(call, base::MemoryBudget::kMuchBytes);
+  return RefuseForMemory(call, net::FrontDoorOptions{}.stream_high_bytes);
 }
 
 std::string WithHeader(const ResponseHeaderFields& header, std::string body) {
-  body.insert(0, ResponseHeaderBytes(header).view());
+  const ResponseHeaderBytes head(header);
+  // The string itself would double its capacity, which is not charged.
+  if (body.capacity() - body.size() < head.view().size()) return base::StrCat(head.view(), body);
+  body.insert(0, head.view());
   return body;
 }
 

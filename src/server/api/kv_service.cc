@@ -6,7 +6,6 @@
 #include <string>
 #include <utility>
 
-#include "base/memory_budget.h"
 #include "base/strings.h"
 #include "server/api/call_helpers.h"
 #include "server/api/range_response.h"
@@ -22,16 +21,37 @@ namespace {
 constexpr int64_t kMaxApplyReadBytes = int64_t{256} << 20;
 constexpr int64_t kKeyReadCost = 64;
 
+// The memory for the response to a write, and for what it deletes. `applied`: from EstimateApply, which leaves out the
+// ranges that may be read after the transaction.
+size_t MemoryOfWrite(Gate& gate, const storage::TxnArgs& txn, const storage::RangeCost& applied) {
+  size_t ranges = 0;
+  for (const bool success : {true, false}) {
+    storage::RangeCost sum;
+    for (const storage::TxnOp& op : txn.branch(success)) {
+      if (op.range() == nullptr) continue;
+      const storage::RangeCost cost = EstimateRead(gate, *op.range());
+      sum.keys_given += cost.keys_given;
+      sum.bytes += cost.bytes;
+    }
+    ranges = std::max(ranges, MemoryOfResponse(sum));
+  }
+  return static_cast<size_t>(applied.bytes + applied.held_bytes) + ranges;
+}
+
+size_t MemoryOfWrite(Gate& gate, const storage::TxnArgs& txn) {
+  return MemoryOfWrite(gate, txn, gate.keys().EstimateApply(txn));
+}
+
 // Ends the call if applying the transaction would read too much, or if there is no memory for what it reads
-// and deletes.
+// and deletes. Otherwise it reserves that memory, because the response to a write cannot wait.
 bool RefuseToApply(Gate& gate, const net::UnaryCall& call, const Caller& caller,
                    const storage::TxnArgs& txn) {
   const storage::RangeCost reads = gate.keys().EstimateApply(txn);
   const int64_t bytes = reads.bytes + kKeyReadCost * (reads.keys_before + reads.keys_given);
   if (bytes <= kMaxApplyReadBytes) {
-    const auto answer = static_cast<size_t>(reads.bytes + reads.held_bytes);
-    if (RefuseForMemory(call, answer)) return true;
-    if (answer > base::MemoryBudget::kSmallBytes) call.Expect(answer);
+    const size_t memory = MemoryOfWrite(gate, txn, reads);
+    if (RefuseForMemory(call, memory)) return true;
+    call.Expect(memory);
     return false;
   }
   // The text has the size of data.
@@ -52,11 +72,6 @@ storage::TxnArgs TxnOf(const Args& args) {
   storage::TxnArgs txn;
   txn.success.push_back({.request = args});
   return txn;
-}
-
-// About. The records of a list of keys are not in `cost`.
-size_t ResponseBytes(const storage::RangeCost& cost) {
-  return static_cast<size_t>(cost.bytes + kKeyReadCost * cost.keys_given);
 }
 
 std::optional<RangeCall> AsRange(std::string_view bytes) {
@@ -134,7 +149,7 @@ void KvService::Range(net::UnaryCall call, const RangeCall& range) {
 
 void KvService::Read(const net::UnaryCall& call, const storage::RangeArgs& args) {
   if (call.AskForRoom()) return ReplyRange(gate_, lists_, call, args);
-  call.WhenRoom(ResponseBytes(gate_.keys().EstimateTxn(TxnOf(args))),
+  call.WhenRoom(MemoryOfResponse(EstimateRead(gate_, args)),
                 [this, call, args] { ReplyRange(gate_, lists_, call, args); });
 }
 
@@ -165,9 +180,14 @@ std::shared_ptr<net::StreamHandler> KvService::RangeStream(const Handlers::Strea
 void KvService::Put(net::UnaryCall call, RequestView&& request, const Caller& caller) {
   const storage::PutArgs& args = *request.put();
   if (Error error = CheckPut(args); error != Error::kOk) return Fail(call, error);
-  if (!args.prev_kv || call.AskForRoom()) return ProposeAndReply(gate_, std::move(call), caller, request);
+  if (!args.prev_kv) return ProposeAndReply(gate_, std::move(call), caller, request);
   const size_t bytes = gate_.keys().RecordBytes(args.key);
-  call.WhenRoom(bytes, [this, call, put = std::move(request)] {
+  if (call.AskForRoom()) {
+    call.Expect(bytes);
+    return ProposeAndReply(gate_, std::move(call), caller, request);
+  }
+  call.WhenRoom(bytes, [this, call, bytes, put = std::move(request)] {
+    call.Expect(bytes);
     ProposeAndReply(gate_, call, gate_.CallerOf(call.context()), put);
   });
 }
@@ -176,7 +196,7 @@ void KvService::DeleteRange(const net::UnaryCall& call, RequestView&& request, c
   const storage::DeleteRangeArgs& args = *request.delete_range();
   if (Error error = CheckDeleteRange(args); error != Error::kOk) return Fail(call, error);
   if (call.AskForRoom()) return ProposeDeletion(call, request, caller);
-  const size_t bytes = ResponseBytes(gate_.keys().EstimateApply(TxnOf(args)));
+  const size_t bytes = MemoryOfWrite(gate_, TxnOf(args));
   call.WhenRoom(bytes, [this, call, deletion = std::move(request)] {
     ProposeDeletion(call, deletion, gate_.CallerOf(call.context()));
   });
@@ -185,7 +205,7 @@ void KvService::DeleteRange(const net::UnaryCall& call, RequestView&& request, c
 void KvService::ProposeDeletion(const net::UnaryCall& call, const RequestView& request,
                                 const Caller& caller) {
   const storage::DeleteRangeArgs& args = *request.delete_range();
-  if (!args.range_end.empty() && RefuseToApply(gate_, call, caller, TxnOf(args))) return;
+  if ((args.prev_kv || !args.range_end.empty()) && RefuseToApply(gate_, call, caller, TxnOf(args))) return;
   ProposeAndReply(gate_, call, caller, request);
 }
 
@@ -229,8 +249,7 @@ void KvService::ProposeTxn(const net::UnaryCall& call, const RequestView& reques
 void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& caller) {
   if (!IsReadOnly(*request.txn())) {
     if (call.AskForRoom()) return ProposeTxn(call, request, caller);
-    const size_t bytes = std::max(ResponseBytes(gate_.keys().EstimateTxn(*request.txn())),
-                                  ResponseBytes(gate_.keys().EstimateApply(*request.txn())));
+    const size_t bytes = MemoryOfWrite(gate_, *request.txn());
     return call.WhenRoom(bytes, [this, call, txn = std::move(request)] {
       ProposeTxn(call, txn, gate_.CallerOf(call.context()));
     });
@@ -245,7 +264,7 @@ void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& c
   };
   auto read = [this, call, txn, reply] {
     if (call.AskForRoom()) return reply();
-    call.WhenRoom(ResponseBytes(gate_.keys().EstimateTxn(*txn)), reply);
+    call.WhenRoom(MemoryOfResponse(gate_.keys().EstimateTxn(*txn)), reply);
   };
   if (IsSerializable(*txn)) return read();
   gate_.LinearizableRead([call, read, count](Error error) {

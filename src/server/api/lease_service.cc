@@ -58,7 +58,8 @@ class KeepAliveHandler final : public net::StreamHandler,
   static constexpr size_t kMaxQueuedBytes = net::FrontDoorOptions{}.stream_high_bytes;
 
   void RenewWaiting() {
-    busy_ = !closed_ && !waiting_.empty() && call_->queued_bytes() < kMaxQueuedBytes;
+    busy_ =
+        !closed_ && !waiting_.empty() && call_->queued_bytes() < kMaxQueuedBytes && !call_->PauseForMemory();
     if (!busy_) return;
     const size_t asked = std::min(waiting_.size(), round_limit_);
     gate_.leases().Renew(gate_.CallerOf(*call_),
@@ -145,9 +146,13 @@ void LeaseService::Revoke(const net::UnaryCall& call, const etcdserverpb::LeaseR
 void LeaseService::TimeToLive(const net::UnaryCall& call, const etcdserverpb::LeaseTimeToLiveRequest& request,
                               const Caller& caller) {
   const int64_t id = request.id();
-  if (!request.keys() || call.AskForRoom()) return AskTimeToLive(call, id, request.keys(), caller);
-  call.WhenRoom(gate_.leases().KeyListBytes(id),
-                [this, call, id] { AskTimeToLive(call, id, /*keys=*/true, gate_.CallerOf(call.context())); });
+  if (!request.keys()) return AskTimeToLive(call, id, /*keys=*/false, caller);
+  const size_t bytes = gate_.leases().KeyListBytes(id);
+  call.WhenRoom(bytes, [this, call, id, bytes] {
+    if (RefuseForMemory(call, bytes)) return;
+    call.Expect(bytes);
+    AskTimeToLive(call, id, /*keys=*/true, gate_.CallerOf(call.context()));
+  });
 }
 
 void LeaseService::AskTimeToLive(const net::UnaryCall& call, int64_t id, bool keys, const Caller& caller) {
@@ -171,7 +176,12 @@ void LeaseService::AskTimeToLive(const net::UnaryCall& call, int64_t id, bool ke
 
 void LeaseService::List(const net::UnaryCall& call, std::string_view) {
   constexpr size_t kListedLeaseBytes = 12;
-  call.WhenRoom(gate_.leases().count() * kListedLeaseBytes, [this, call] { ReplyList(call); });
+  const size_t bytes = gate_.leases().count() * kListedLeaseBytes;
+  call.WhenRoom(bytes, [this, call, bytes] {
+    if (RefuseForMemory(call, bytes)) return;
+    call.Expect(bytes);
+    ReplyList(call);
+  });
 }
 
 void LeaseService::ReplyList(const net::UnaryCall& call) {

@@ -4,7 +4,6 @@
 #include <atomic>
 #include <utility>
 
-#include "base/backoff.h"
 #include "base/log.h"
 #include "base/protobuf_wire.h"
 #include "etcdserverpb/rpc.pb.h"
@@ -27,13 +26,8 @@ static_assert(kAheadBytes >= net::FrontDoorOptions{}.stream_high_bytes, "OnWrita
 // iterator when the client has taken nothing for the first time, and whenever the second time has passed.
 constexpr base::Nanos kReleaseWhenStalledFor = std::chrono::milliseconds(100);
 constexpr base::Nanos kReleaseEvery = std::chrono::seconds(1);
-// While memory is short, a response reads the next slice only when its client has taken the last one. It looks
-// for that after the first time, and then at intervals that double up to the second time.
-constexpr base::Nanos kFirstLook = std::chrono::milliseconds(5);
-constexpr base::Nanos kLongestLook = std::chrono::milliseconds(640);
-// The client counts as having taken everything when less than this waits. The length of a response waits for
-// its first slice.
-constexpr size_t kLittleBytes = 1024;
+// What a key takes in a response without its record, about.
+constexpr int64_t kListedKeyBytes = 64;
 
 std::string HeadOf(const Gate& gate, const storage::AnswerCursor& cursor) {
   std::string head;
@@ -76,7 +70,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
   virtual void Refuse(Error error) = 0;
   virtual void OnPrepared() {}
   virtual size_t queued_bytes() const = 0;
-  virtual bool IsMemoryShort() const = 0;
+  virtual bool PauseForMemory() = 0;
   // Reads the next slice and writes it to the call. False after the last one.
   virtual bool WriteSlice() = 0;
 
@@ -117,12 +111,9 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
   }
   void WriteSlices() {
     if (closed_.load(std::memory_order_acquire)) return;
-    const size_t queued = queued_bytes();
-    if (queued >= kAheadBytes || (queued >= kLittleBytes && IsMemoryShort())) {
+    if (queued_bytes() >= kAheadBytes || PauseForMemory()) {
       stalled_ = true;
       ++stalls_;
-      // OnWritable follows only if as much as kAheadBytes is queued.
-      if (queued < kAheadBytes) AwaitTaken(kFirstLook);
       return WatchStall();
     }
     if (const base::Nanos now = executor_->clock().Monotonic(); now - released_at_ >= kReleaseEvery) {
@@ -134,14 +125,6 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
     } else {
       cursor_.reset();
     }
-  }
-  // Continues as soon as the client has taken everything, or memory is not short any more.
-  void AwaitTaken(base::Nanos interval) {
-    executor_->PostAfter(interval, [self = shared_from_this(), interval] {
-      if (!self->stalled_ || self->closed_.load(std::memory_order_acquire)) return;
-      if (self->queued_bytes() < kLittleBytes || !self->IsMemoryShort()) return self->Continue();
-      self->AwaitTaken(base::Backoff{interval, kLongestLook}.After(interval));
-    });
   }
   void Release() { cursor_.reset(); }
   // Releases the iterator if the client still takes nothing after kReleaseWhenStalledFor.
@@ -209,7 +192,7 @@ class UnaryResponse final : public SlicedResponse, public net::WriteEvents {
   }
 
   size_t queued_bytes() const override { return call_.queued_bytes(); }
-  bool IsMemoryShort() const override { return call_.context().IsMemoryShort(); }
+  bool PauseForMemory() override { return call_.PauseForMemory(); }
 
   bool WriteSlice() override {
     slice_.reserve(slice_.size() + expected_slice_bytes_);
@@ -250,9 +233,10 @@ class StreamedResponse final : public SlicedResponse, public RangeStreamHandler 
   void Begin() override {
     RangeCall range;
     ReadRange(request_, &range);
-    const storage::RangeCost cost = gate_.keys().EstimateRange(range.args);
-    if (cost.keys_given > kShortListKeys && RefuseForMemory(*call_)) return;
-    Start(cost);
+    const size_t bytes = std::min(MemoryOfResponse(EstimateRead(gate_, range.args)), 2 * kAheadBytes);
+    call_->Reserve(bytes, [self = shared_from_this(), this, args = range.args] {
+      Start(gate_.keys().EstimateRange(args));
+    });
   }
   void OnMessage(std::string_view) override {}
   void OnHalfClose() override {}
@@ -268,7 +252,7 @@ class StreamedResponse final : public SlicedResponse, public RangeStreamHandler 
   bool cancelled() const override { return call_->cancelled(); }
   void Refuse(Error error) override { Finish(*call_, error); }
   size_t queued_bytes() const override { return call_->queued_bytes(); }
-  bool IsMemoryShort() const override { return call_->IsMemoryShort(); }
+  bool PauseForMemory() override { return call_->PauseForMemory(); }
 
   bool WriteSlice() override {
     std::string fields;
@@ -325,16 +309,25 @@ void ReplyShortList(Gate& gate, const base::ExecutorPool& lists, const storage::
 
 }  // namespace
 
+storage::RangeCost EstimateRead(Gate& gate, const storage::RangeArgs& args) {
+  if (args.range_end.empty() && args.revision <= 0 && !args.keys_only && !args.count_only) {
+    return {.keys_given = 1, .bytes = static_cast<int64_t>(gate.keys().RecordBytes(args.key))};
+  }
+  storage::TxnArgs txn;
+  txn.success.push_back({.request = args});
+  return gate.keys().EstimateTxn(txn);
+}
+
+size_t MemoryOfResponse(const storage::RangeCost& cost) {
+  if (KeyGate::IsLong(cost)) return kAheadBytes + static_cast<size_t>(cost.held_bytes);
+  return static_cast<size_t>(cost.bytes + kListedKeyBytes * cost.keys_given);
+}
+
 void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
                 const storage::RangeArgs& args) {
   // A client may cancel thousands of reads at once.
   if (call.cancelled()) return;
   const storage::RangeCost cost = gate.keys().EstimateRange(args);
-  // A large record is not read for nothing.
-  if (args.range_end.empty() && !args.keys_only && !args.count_only && call.context().IsMemoryShort() &&
-      RefuseForMemory(call, gate.keys().RecordBytes(args.key))) {
-    return;
-  }
   if (std::max(cost.keys_before, cost.keys_given) > kShortListKeys || cost.bytes > KeyGate::kShortReadBytes) {
     const auto held = static_cast<size_t>(cost.held_bytes);
     if (!args.count_only && RefuseForMemory(call, kAheadBytes + held)) return;

@@ -18,6 +18,11 @@
 
 namespace kvd::server {
 
+// The cost of a range, with the bytes of its records.
+storage::RangeCost EstimateRead(Gate& gate, const storage::RangeArgs& args);
+// About how many bytes the response to a read takes in memory at a time. REQUIRES: `cost` has the bytes of the records.
+size_t MemoryOfResponse(const storage::RangeCost& cost);
+
 // Answers a Range. `args` are those of call.request().
 void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
                 const storage::RangeArgs& args);

@@ -71,6 +71,9 @@ class ResponseSource final : public net::MessageSource {
  public:
   explicit ResponseSource(ResponseBatch batch) : batch_(std::move(batch)) {}
   net::Message Next(size_t max_bytes) override { return Encode(batch_, max_bytes, &next_); }
+  size_t CopiedBytes() const override {
+    return batch_.longest_piece() < kSharedPieceBytes ? batch_.SizeOf(next_) : 0;
+  }
 
  private:
   const ResponseBatch batch_;
@@ -92,7 +95,8 @@ class GrpcSink final : public WatchSink {
     size_t next = 0;
     call_->WriteFramed(Encode(responses, size, &next));
   }
-  size_t queued_bytes() override { return call_->queued_bytes(); }
+  // While memory is short, a stream is full with less. Its watchers then read the history when the client is ready.
+  size_t queued_bytes() override { return call_->PauseForMemory() ? SIZE_MAX : call_->queued_bytes(); }
   WatchClient client() const override {
     UsageMeter::Client named = UsageMeter::ClientNamed(client_);
     return {std::move(named.user), std::move(named.address)};

@@ -7,11 +7,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
+#include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "server/http/access_control.h"
 #include "server/http/signposts.h"
 #include "server/http/ui/ui_pages.h"
 #include "server/member/figure_relay.h"
+#include "server/member/memory_shares.h"
 #include "server/member/part_options.h"
 #include "server/node/peers/peer_link.h"
 #include "server/observability/metrics/call_metrics.h"
@@ -65,6 +67,10 @@ absl::Status ListenOn(net::FrontDoor& door, const Urls& urls, const net::ListenO
   return absl::OkStatus();
 }
 
+size_t MostClients(const DescriptorShares& descriptors, const base::MemoryBudget& memory) {
+  return std::min(descriptors.client_connections, ShareMemory(memory.process_limit()).Connections());
+}
+
 }  // namespace
 
 ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descriptors,
@@ -74,7 +80,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
       gate_(gate),
       services_(gate, {threads.periodic(), threads.lists, threads.passwords}, {.settings = config}),
       http_(gate, metrics),
-      door_(threads.client_io, DoorOptionsOf(config, descriptors.client_connections, memory)),
+      door_(threads.client_io, DoorOptionsOf(config, MostClients(descriptors, memory), memory)),
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)),
       v2_members_(gate, methods_, /*may_change=*/config.enable_grpc_gateway),
       v2_stats_(gate, methods_, peers.appends(), threads.background.clock(), config.name) {

@@ -18,6 +18,8 @@ constexpr uint64_t kDefaultPercent = 70;
 constexpr uint64_t kProcessBytes = 32 * kMiB;
 constexpr uint64_t kLeastLatestCache = 16 * kMiB;
 constexpr uint64_t kLeastForRequests = 64 * kMiB;
+// A connection with TLS, and the small calls and responses that it may always have (base::MemoryBudget::kOwnBytes).
+constexpr uint64_t kConnectionBytes = uint64_t{128} << 10;
 
 uint64_t MachineMemory(const std::string& root) {
   std::ifstream file(root + "/proc/meminfo");
@@ -31,6 +33,10 @@ uint64_t MachineMemory(const std::string& root) {
 }
 
 }  // namespace
+
+size_t MemoryShares::Connections() const {
+  return limit == 0 ? SIZE_MAX : limit / kConnectionBytes;
+}
 
 uint64_t MemoryShares::Base() const {
   return kProcessBytes + block_cache + list_cache + latest_cache + 2 * write_buffer + log + peer_bodies;

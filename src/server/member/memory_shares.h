@@ -2,6 +2,7 @@
 // get less than usual only where the limit is below 2 GiB.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -20,6 +21,8 @@ struct MemoryShares {
 
   bool owns_process = true;  // false: only the shares and the charges of requests count
 
+  // How many clients may be connected to the client ports; SIZE_MAX without a limit.
+  size_t Connections() const;
   // What the database and the process itself take at least, once they are in full use.
   uint64_t Base() const;
   // For requests, if `taken` is what everything else takes now. At least 64 MiB.

@@ -84,7 +84,7 @@ void MemoryWatch::Start() {
 
 void MemoryWatch::Tick() {
   const uint64_t events = events_.waiting_bytes();
-  events_charge_.Set(events);
+  events_charge_.Set({.other = events});
   const uint64_t resident = shares_.owns_process ? ResidentBytes() : budget_.used();
   const base::Nanos now = background_.clock().Monotonic();
   const uint64_t much = shares_.limit / 128;
@@ -95,9 +95,9 @@ void MemoryWatch::Tick() {
     allocated_ = shares_.owns_process ? AllocatedBytes(resident) : resident;
     others_ = allocated_ - std::min(allocated_, last_count_.used);
   }
-  // Whatever the charges are: nothing large begins while the process is near its limit.
-  budget_.SetLimit(shares_.ForRequests(others_), /*large=*/resident < shares_.limit - shares_.limit / 8);
-  events_.hold_history(events > shares_.limit / 16 && !budget_.HasRoomForMore());
+  budget_.SetLimit(shares_.ForRequests(others_), /*urgent=*/resident >= shares_.limit - shares_.limit / 8);
+  events_.hold_history(events > shares_.limit / 16 &&
+                       (budget_.IsUrgent() || budget_.used() > budget_.limit() / 2));
   if (resident > shares_.limit - shares_.limit / 4 && resident > allocated_ + shares_.limit / 16) {
     GiveFreeMemoryBack();
   }

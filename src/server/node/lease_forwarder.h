@@ -14,7 +14,6 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/executor.h"
-#include "base/memory_budget.h"
 #include "server/errors/error.h"
 #include "server/node/lease_wire.h"
 #include "server/node/peers/call_queue.h"
@@ -25,7 +24,7 @@ namespace kvd::server {
 class LeaseForwarder {
  public:
   // Lists of keys that take no more memory together share a request, and are made at once, on any thread.
-  static constexpr size_t kShortListBytes = base::MemoryBudget::kSmallBytes;
+  static constexpr size_t kShortListBytes = size_t{64} << 10;
 
   // Serves a request while this member leads.
   using ServeHere = std::function<void(const PeerRequest&, PeerReceiver::Respond)>;

@@ -248,6 +248,8 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     ++count;
     if (batch.apply().spoiled()) break;
     if (index % kDigestStride == 0 && hooks_.on_stride) hooks_.on_stride(index);
+    // A short entry can write a long record, with ignore_value.
+    if (batch.apply().record_bytes() >= kMaxBatchBytes) break;
   }
   if (index != before) {
     const base::Nanos decided = Now();

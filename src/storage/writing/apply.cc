@@ -104,6 +104,10 @@ int64_t ApplyBatch::revision() const {
   return impl_->writer().state().revision;
 }
 
+size_t ApplyBatch::record_bytes() const {
+  return impl_->writer().record_bytes();
+}
+
 bool ApplyBatch::spoiled() const {
   return impl_->writer().spoiled();
 }

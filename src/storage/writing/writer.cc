@@ -114,6 +114,7 @@ StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
                           .value = value,
                           .lease = lease});
   version.set_record_bytes(record.size());
+  record_bytes_ += record.size();
   Event event;
   event.type = Event::Type::kPut;
   event.kv = base::SharedBytes(std::move(record));
@@ -251,6 +252,7 @@ bool Writer::Commit(AppliedState applied) {
   }
   if (KVD_BUGGIFY("storage/flush")) store_.engine().Flush();
   batch_->Clear();
+  record_bytes_ = 0;
   conf_state_.reset();
   if (!events_.empty()) {
     for (StoreObserver* observer : observers_) {

@@ -62,6 +62,7 @@ class Writer {
   // The effect of an operation depends on a damaged record. Nothing is committed any more.
   void Spoil() { spoiled_ = true; }
   bool spoiled() const { return spoiled_; }
+  size_t record_bytes() const { return record_bytes_; }  // as ApplyBatch::record_bytes
   // As Store::StopWaiting. Any thread.
   void StopWaiting() { may_wait_ = false; }
 
@@ -83,6 +84,7 @@ class Writer {
   std::vector<absl::AnyInvocable<void()>> on_swept_;
   std::string key_buffer_;
   std::string reference_;
+  size_t record_bytes_ = 0;
   bool spoiled_ = false;
   std::atomic<bool> may_wait_{true};
 };

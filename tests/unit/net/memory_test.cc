@@ -1,6 +1,8 @@
 // Tests that connections charge their memory to the budget, and what they may do while memory is short.
 #include <gtest/gtest.h>
 
+#include <deque>
+#include <set>
 #include <string>
 #include <thread>
 
@@ -28,14 +30,14 @@ class Memory : public testing::Test {
     options_.stream_window_bytes = 2 * kMiB;  // so that the client need not wait within a request
   }
   ~Memory() override {
-    other_.Release();
+    other_.Set({});
     server_.reset();
     EXPECT_EQ(budget_.used(), 0u) << "a charge was not given back";
   }
 
   void Start() { server_ = std::make_unique<TestServer>(options_); }
-  void LeaveOnlyTheReserve() { other_.Set(50 * kMiB); }
-  void LeaveNothing() { other_.Set(64 * kMiB); }
+  void LeaveNoRequests() { other_.Set({.requests = 43 * kMiB}); }
+  void LeaveNoResponses() { other_.Set({.responses = 32 * kMiB}); }
   template <typename Condition>
   static bool Becomes(Condition condition) {
     for (int i = 0; i < 2000 && !condition(); ++i) std::this_thread::sleep_for(std::chrono::milliseconds(10));
@@ -81,6 +83,20 @@ struct Http2Client {
   void Call(uint32_t stream, std::string_view path, std::string_view message) {
     Begin(stream, path);
     SendData(stream, GrpcMessage(message), true);
+  }
+  void OpenWindows() {
+    socket.Send(Frame(kSettings, 0, 0, std::string("\0\4\x10\0\0\0", 6)) +
+                Frame(kWindow, 0, 0, std::string("\x70\0\0\0", 4)));
+  }
+  void CloseWindows() { socket.Send(Frame(kSettings, 0, 0, std::string("\0\4\0\0\0\0", 6))); }
+  // Reads until `calls` have ended, and returns how many of them had a message.
+  size_t Finish(size_t calls) {
+    std::set<uint32_t> answered;
+    while (calls > 0 && frames.Next(&frame)) {
+      if (frame.type == kData) answered.insert(frame.stream);
+      if (frame.type == kHeaders && (frame.flags & kEndStream) != 0) --calls;
+    }
+    return calls == 0 ? answered.size() : 0;
   }
   // Returns when the server has received everything that was sent before.
   void AwaitPing() {
@@ -163,7 +179,7 @@ TEST_F(Memory, RunningHttpRequest_ChargedForItsBodyAndForWhatItsHandlerExpects) 
 TEST_F(Memory, RefusedPlainRequests_KeepNeitherHeadersNorBody) {
   Start();
   Http2Client client(*server_);
-  client.socket.Send(Frame(kSettings, 0, 0, std::string("\0\4\0\0\0\0", 6)));
+  client.CloseWindows();
   constexpr uint32_t kRequests = 100;
   for (uint32_t i = 0; i < kRequests; ++i) {
     client.socket.Send(
@@ -177,9 +193,9 @@ TEST_F(Memory, RefusedPlainRequests_KeepNeitherHeadersNorBody) {
   EXPECT_TRUE(Becomes([&] { return budget_.used() < kMiB; })) << budget_.used();
 }
 
-TEST_F(Memory, OnlyTheReserveLeft_LargeRequestsRefused_SmallOnesServed) {
+TEST_F(Memory, NoRoomForRequests_LargeOnesRefused_SmallOnesServed) {
   Start();
-  LeaveOnlyTheReserve();
+  LeaveNoRequests();
   Http2Client client(*server_);
   client.Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
   EXPECT_FALSE(client.Answered(1));
@@ -189,14 +205,14 @@ TEST_F(Memory, OnlyTheReserveLeft_LargeRequestsRefused_SmallOnesServed) {
   EXPECT_TRUE(Becomes([&] { return budget_.refusals(Refusal::kRequest) == 2; }));
   client.Call(5, "/test.Echo/Unary", std::string(10'000, 'x'));
   EXPECT_TRUE(client.Answered(5));
-  other_.Release();
+  other_.Set({});
   client.Call(7, "/test.Echo/Unary", std::string(kMiB, 'x'));
   EXPECT_TRUE(client.Answered(7));
 }
 
-TEST_F(Memory, OnlyTheReserveLeft_LargeHttp1BodyRefused) {
+TEST_F(Memory, NoRoomForRequests_LargeHttp1BodyRefused) {
   Start();
-  LeaveOnlyTheReserve();
+  LeaveNoRequests();
   RawSocket socket(server_->port());
   socket.Send("POST /post HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n" +
               std::string(1'000'000, 'x'));
@@ -204,20 +220,171 @@ TEST_F(Memory, OnlyTheReserveLeft_LargeHttp1BodyRefused) {
   EXPECT_EQ(budget_.refusals(Refusal::kRequest), 1u);
 }
 
-TEST_F(Memory, NothingLeft_OnlyConnectionsThatHoldSomethingAreRefusedCalls) {
-  options_.stall_limit = std::chrono::hours(1);
+TEST_F(Memory, NoRoomForRequests_OnlyConnectionsThatHoldSomethingAreRefusedCalls) {
   Start();
   Http2Client holder(*server_);
-  holder.Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
-  ASSERT_TRUE(holder.frames.Await(kHeaders, &holder.frame))
-      << "the request has arrived, and its answer waits";
-  ASSERT_TRUE(Becomes([&] { return budget_.used() >= kMiB / 2; }));
-  LeaveNothing();
+  holder.Call(1, "/test.Echo/Keep", std::string(kMiB, 'x'));
+  holder.AwaitPing();
+  LeaveNoRequests();
   holder.Call(3, "/test.Echo/Unary", "x");
-  EXPECT_TRUE(Becomes([&] { return budget_.refusals(Refusal::kCall) == 1; }));
+  EXPECT_FALSE(holder.Answered(3));
+  EXPECT_EQ(budget_.refusals(Refusal::kCall), 1u);
+  holder.Call(5, "/test.Echo/Chat", "a renewal");
+  EXPECT_TRUE(holder.Answered(5));
   Http2Client other(*server_);
   other.Call(1, "/test.Echo/Unary", "x");
   EXPECT_TRUE(other.Answered(1));
+}
+
+TEST_F(Memory, NoRoomForRequests_CompressedRequestCountsWithItsWholeSize) {
+  Start();
+  LeaveNoRequests();
+  // 100,000 zeros.
+  const std::string gzip = std::string("\x1f\x8b\x08\0\0\0\0\0\x02\x03", 10) +
+                           std::string("\xed\xc1\x31\x01\x00\x00\x00\xc2\xa0\xf5\x4f\x6d\x0d\x0f\xa0", 15) +
+                           std::string(96, '\0') +
+                           std::string("\x80\x57\x03\x7d\x95\x11\xd4\xa0\x86\x01\x00", 11);
+  Http2Client client(*server_);
+  const auto call = [&](uint32_t stream) {
+    client.socket.Send(Frame(
+        kHeaders, kEndHeaders, stream,
+        RequestHeaders("POST", "/test.Echo/Unary", "application/grpc") + Literal("grpc-encoding", "gzip")));
+    client.SendData(stream, '\1' + GrpcMessage(gzip).substr(1), true);
+    return client.Answered(stream);
+  };
+  EXPECT_FALSE(call(1));
+  other_.Set({});
+  EXPECT_TRUE(call(3));
+}
+
+TEST_F(Memory, SmallResponsesOfManyConnections_StayWithinTheBudget_AndAllArrive) {
+  options_.stall_limit = std::chrono::hours(1);
+  Start();
+  constexpr uint32_t kCalls = 100;
+  std::deque<Http2Client> clients;
+  for (int i = 0; i < 30; ++i) {
+    Http2Client& client = clients.emplace_back(*server_);
+    client.CloseWindows();
+    for (uint32_t call = 0; call < kCalls; ++call) client.Call(1 + 2 * call, "/test.Echo/Sized", "50000");
+    client.AwaitPing();
+  }
+  ASSERT_TRUE(Becomes([&] { return budget_.waiting() > 0; }));
+  EXPECT_LT(server_->events().Count("sized 50000") * 50'000, 33 * kMiB);
+  Http2Client other(*server_);
+  other.Call(1, "/test.Echo/Sized", "10000");
+  EXPECT_TRUE(other.Answered(1));
+  for (Http2Client& client : clients) {
+    client.OpenWindows();
+    EXPECT_EQ(client.Finish(kCalls), kCalls);
+  }
+  EXPECT_EQ(budget_.refusals(), 0u);
+}
+
+TEST_F(Memory, WaitingCallsHoldAllMemoryForRequests_TheirResponsesAreMade) {
+  Start();
+  LeaveNoResponses();
+  Http2Client client(*server_);
+  client.OpenWindows();
+  constexpr uint32_t kCalls = 20;
+  for (uint32_t call = 0; call < kCalls; ++call) client.Call(1 + 2 * call, "/test.Echo/Sized", "1000000");
+  ASSERT_TRUE(Becomes([&] { return budget_.waiting() == 1; }));
+  std::this_thread::sleep_for(2 * options_.stall_limit);
+  EXPECT_EQ(server_->events().Count("sized 1000000"), 0u);
+  other_.Set({.requests = 64 * kMiB});
+  EXPECT_EQ(client.Finish(kCalls), kCalls);
+}
+
+TEST_F(Memory, WaitingCallEnds_ItsConnectionLeavesTheQueue) {
+  Start();
+  LeaveNoResponses();
+  {
+    Http2Client cancels(*server_), leaves(*server_);
+    RawSocket http1(server_->port());
+    cancels.Call(1, "/test.Echo/Sized", "1000000");
+    leaves.Call(1, "/test.Echo/Sized", "1000000");
+    http1.Send("GET /room HTTP/1.1\r\nHost: x\r\n\r\n");
+    ASSERT_TRUE(Becomes([&] { return budget_.waiting() == 3; }));
+    cancels.socket.Send(Frame(kReset, 0, 1, std::string("\0\0\0\10", 4)));
+    EXPECT_TRUE(Becomes([&] { return budget_.waiting() == 2; }));
+  }
+  EXPECT_TRUE(Becomes([&] { return budget_.waiting() == 0; }));
+}
+
+// As the events of a watch: many streams share them, until each makes its own copy.
+TEST_F(Memory, MessagesThatAreCopiedWhenTheyAreSent_WaitForMemory) {
+  Start();
+  LeaveNoResponses();
+  Http2Client client(*server_);
+  client.OpenWindows();
+  client.Call(1, "/test.Echo/Numbers", "10000");
+  ASSERT_TRUE(Becomes([&] { return budget_.waiting() == 1; }));
+  std::this_thread::sleep_for(3 * options_.stall_limit);  // the client is not the one who is late
+  other_.Set({});
+  EXPECT_EQ(client.Finish(1), 1u);
+}
+
+TEST_F(Memory, Http1Response_WaitsForMemory) {
+  Start();
+  LeaveNoResponses();
+  RawSocket socket(server_->port());
+  socket.Send(
+      "GET /room HTTP/1.1\r\nHost: x\r\n\r\nGET /room HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+  ASSERT_TRUE(Becomes([&] { return budget_.waiting() == 1; }));
+  other_.Set({});
+  EXPECT_GT(socket.ReadAll().size(), 2 * kMiB);
+}
+
+TEST_F(Memory, ResponseThatIsSentInPart_ChargedUntilItIsFreed) {
+  Start();
+  Http2Client client(*server_);
+  client.socket.Send(Frame(kWindow, 0, 0, std::string("\x10\0\0\0", 4)));
+  constexpr uint32_t kCalls = 50;  // the window of each stream takes all but 4,470 bytes
+  for (uint32_t call = 0; call < kCalls; ++call) client.Call(1 + 2 * call, "/test.Echo/Sized", "70000");
+  for (size_t bytes = 0; bytes < size_t{kCalls} * 65535; bytes += client.frame.payload.size()) {
+    ASSERT_TRUE(client.frames.Await(kData, &client.frame));
+  }
+  client.AwaitPing();
+  EXPECT_GT(budget_.used(), kCalls * 70'000);
+}
+
+TEST_F(Memory, CallsThatTheirHandlerStillHolds_ChargedAfterTheirEnd) {
+  Start();
+  const std::string request(kMiB, 'x');
+  {
+    Http2Client client(*server_);
+    client.Call(1, "/test.Echo/Keep", request);
+    client.socket.Send(Frame(kReset, 0, 1, std::string("\0\0\0\10", 4)));
+    client.socket.Send(Frame(
+        kHeaders, kEndHeaders, 3,
+        RequestHeaders("POST", "/test.Echo/Keep", "application/grpc") + Literal("grpc-timeout", "300m")));
+    client.SendData(3, GrpcMessage(request), true);
+    EXPECT_FALSE(client.Answered(3));
+    client.Call(5, "/test.Echo/Keep", request);
+    client.AwaitPing();
+  }
+  ASSERT_TRUE(Becomes([&] { return server_->door().connections() == 0; }));
+  EXPECT_GT(budget_.used(), 3 * kMiB);
+  server_->ReleaseHanging();
+  EXPECT_TRUE(Becomes([&] { return budget_.used() == 0; })) << budget_.used();
+}
+
+// It takes much less than a quarter of what waits for it within the time limit.
+TEST_F(Memory, ClientReadsItsBurstSlowly_StaysConnected) {
+  Start();
+  Http2Client client(*server_);
+  client.CloseWindows();
+  client.socket.Send(Frame(kWindow, 0, 0, std::string("\x10\0\0\0", 4)));
+  for (uint32_t call = 0; call < 100; ++call) client.Call(1 + 2 * call, "/test.Echo/Sized", "3000000");
+  ASSERT_TRUE(server_->events().AwaitCount("sized 3000000", 5));
+  LeaveNoResponses();
+  for (int i = 0; i < 30; ++i) {
+    client.socket.Send(Frame(kWindow, 0, 1, std::string("\0\1\0\0", 4)));
+    for (size_t bytes = 0; bytes < 65536; bytes += client.frame.payload.size()) {
+      ASSERT_TRUE(client.frames.Await(kData, &client.frame));
+    }
+    std::this_thread::sleep_for(options_.stall_limit / 10);
+  }
+  EXPECT_EQ(budget_.refusals(), 0u);
 }
 
 TEST_F(Memory, ClientDoesNotRead_ClosedOnlyWhileMemoryIsShort) {
@@ -227,56 +394,24 @@ TEST_F(Memory, ClientDoesNotRead_ClosedOnlyWhileMemoryIsShort) {
   ASSERT_TRUE(Becomes([&] { return budget_.used() >= kMiB / 2; }));
   std::this_thread::sleep_for(4 * options_.stall_limit);
   EXPECT_EQ(server_->door().connections(), 1u);
-  LeaveOnlyTheReserve();
+  LeaveNoResponses();
   client.socket.ReadAll();
   EXPECT_TRUE(client.socket.closed());
   EXPECT_EQ(budget_.refusals(Refusal::kConnection), 1u);
 }
 
-// Streams on which nothing is sent hold memory too. The connection that holds most of it is closed first.
-TEST_F(Memory, OpenCalls_LargestHolderClosedOnlyWhileMemoryIsShort) {
-  Start();
-  const auto open = [](Http2Client& client, uint32_t calls, bool long_headers) {
-    for (uint32_t i = 0; i < calls; ++i) {
-      client.socket.Send(Frame(kHeaders, kEndHeaders, 1 + 2 * i,
-                               long_headers
-                                   ? LongHeaders(i == 0, "POST", "/test.Echo/Chat", "application/grpc")
-                                   : RequestHeaders("POST", "/test.Echo/Chat", "application/grpc")));
-    }
-  };
-  Http2Client long_headers(*server_), many(*server_), normal(*server_);
-  open(long_headers, 100, true);  // 6 MB
-  open(many, 3000, false);        // 12 MB
-  open(normal, 20, false);
-  ASSERT_TRUE(Becomes([&] { return budget_.used() >= 16 * kMiB; })) << budget_.used();
-  std::this_thread::sleep_for(4 * options_.stall_limit);
-  EXPECT_EQ(server_->door().connections(), 3u);
-  budget_.SetLimit(12 * kMiB);
-  many.socket.ReadAll();
-  EXPECT_TRUE(many.socket.closed());
-  EXPECT_EQ(budget_.refusals(Refusal::kConnection), 1u);
-  budget_.SetLimit(4 * kMiB);
-  long_headers.socket.ReadAll();
-  EXPECT_TRUE(long_headers.socket.closed());
-  budget_.SetLimit(kMiB / 16);
-  std::this_thread::sleep_for(4 * options_.stall_limit);
-  normal.SendData(1, GrpcMessage("still here"), false);
-  EXPECT_TRUE(normal.Answered(1));
-}
-
-// New streams, and calls with long headers, do not use up what is left.
-TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes) {
-  options_.stall_limit = std::chrono::hours(1);
+TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes_AndKeepsThem) {
   Start();
   Http2Client client(*server_);
   for (uint32_t i = 0; i < 500; ++i) client.Begin(1 + 2 * i, "/test.Echo/Chat");
   client.AwaitPing();
-  other_.Set(40 * kMiB);
+  LeaveNoRequests();
   client.Begin(2001, "/test.Echo/Chat");
   EXPECT_FALSE(client.Answered(2001));
   EXPECT_EQ(budget_.refusals(Refusal::kCall), 1u);
   client.Call(2003, "/test.Echo/Unary", "x");
   EXPECT_TRUE(client.Answered(2003));
+  std::this_thread::sleep_for(3 * options_.stall_limit);
   client.SendData(1, GrpcMessage("x"), false);
   EXPECT_TRUE(client.Answered(1));
 }
@@ -303,17 +438,10 @@ TEST_F(Memory, CancelledCallsThatStillRun_TakeHalfAtMost_AndOthersAreServed) {
   EXPECT_TRUE(client.Answered(20'003));
 }
 
-TEST_F(Memory, HolderOfLargeRequests_ReceivesNoMoreUntilThereIsRoom_HolderOfResponsesDoes) {
-  options_.stall_limit = std::chrono::hours(1);
-  options_.connection_window_bytes = 256 * 1024;
+TEST_F(Memory, HolderOfLargeRequests_ReceivesNoMoreUntilTheyEnd) {
+  options_.connection_window_bytes = 2 * kMiB;
   Start();
   Http2Client client(*server_);
-  constexpr uint32_t kAnswers = 15;  // of 100,000 bytes, which the client does not read
-  for (uint32_t i = 0; i < kAnswers; ++i) {
-    client.socket.Send(
-        Frame(kHeaders, kEndHeaders | kEndStream, 1 + 2 * i, RequestHeaders("GET", "/large", "")));
-  }
-  ASSERT_TRUE(Becomes([&] { return budget_.used() >= kMiB; }));
   // True if the server renews the connection's window. Its reply to the first ping can overtake that frame.
   const auto renewed = [&client] {
     bool seen = false;
@@ -326,20 +454,14 @@ TEST_F(Memory, HolderOfLargeRequests_ReceivesNoMoreUntilThereIsRoom_HolderOfResp
     return seen;
   };
   renewed();
-  bool renewed_any = false;
-  other_.Set(40 * kMiB);
-  client.Begin(101, "/post", "");
-  const std::string half_window(128 * 1024, 'x');
-  for (size_t sent = half_window.size(); sent < kMiB; sent += half_window.size()) {
-    client.SendData(101, half_window, false);
-    renewed_any = renewed() || renewed_any;
+  // The connection's share ends at 5.4 MiB, so a whole window fits beside 3.4 MiB.
+  other_.Set({.requests = 33 * kMiB});
+  for (uint32_t stream = 1; stream <= 7; stream += 2) {
+    client.Call(stream, "/test.Echo/Keep", std::string(kMiB, 'x'));
+    EXPECT_EQ(renewed(), stream < 7) << stream;
   }
-  EXPECT_TRUE(renewed_any);
-  client.SendData(101, half_window, false);
-  renewed();
-  client.SendData(101, half_window, false);
-  EXPECT_FALSE(renewed());
-  other_.Release();
+  EXPECT_EQ(budget_.refusals(), 0u);
+  server_->ReleaseHanging();
   EXPECT_TRUE(client.frames.Await(kWindow, &client.frame));
 }
 

@@ -63,6 +63,7 @@ class TestServer::NumberSource final : public MessageSource {
   NumberSource(Events& events, size_t first, size_t end) : events_(events), next_(first), end_(end) {}
   ~NumberSource() override { events_.Add("numbers gone"); }
   size_t size() const { return (end_ - next_) * (kGrpcPrefixBytes + kBytes); }
+  size_t CopiedBytes() const override { return size(); }
   Message Next(size_t max_bytes) override {
     std::string out;
     do {
@@ -305,6 +306,15 @@ void TestServer::RegisterHttp() {
   door_->RegisterHttp("POST", "/wait", [](const std::shared_ptr<HttpCall>& call) {
     call->Expect(size_t{1} << 20);
     call->OnCancelled([call] {});
+  });
+  door_->RegisterHttp("GET", "/room", [](const std::shared_ptr<HttpCall>& call) {
+    constexpr size_t kBytes = size_t{1} << 20;
+    call->OnCancelled([] {});
+    call->WhenRoom(kBytes, [call] {
+      HttpResponse response;
+      response.body = std::string(kBytes, 'x');
+      call->Reply(std::move(response));
+    });
   });
   door_->RegisterHttp("GET", "/drop", [](const std::shared_ptr<HttpCall>&) {});
 }

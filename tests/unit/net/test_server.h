@@ -71,7 +71,7 @@ class Events {
 //   Slow                bidirectional; pauses reading after each message until "resume" is called
 //
 // The HTTP paths are /hello, /post, /stream, /later, /large (100,000 bytes and the event "large"), /wait
-// (takes a MiB until the client leaves) and /busy (the same as Busy).
+// (takes a MiB until the client leaves), /room (a MiB, when there is room) and /busy (the same as Busy).
 class TestServer {
  public:
   explicit TestServer(FrontDoorOptions options = {}, int threads = 2, ListenOptions listen = {},

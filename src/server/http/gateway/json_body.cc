@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/memory_budget.h"
 #include "base/strings.h"
 #include "net/front_door.h"
 #include "server/http/gateway/status_json.h"
@@ -16,7 +17,7 @@ constexpr size_t kHighBytes = net::FrontDoorOptions{}.stream_high_bytes;
 constexpr size_t kLowBytes = net::FrontDoorOptions{}.stream_low_bytes;
 // No more is translated while this much text waits for the client.
 constexpr size_t kAheadBytes = size_t{256} * 1024;
-// How much is translated before the text is sent.
+// How much is translated before the text is sent. Both are less while memory is short.
 constexpr size_t kSliceBytes = size_t{64} * 1024;
 
 constexpr std::string_view kResult = "{\"result\":";
@@ -31,9 +32,7 @@ std::shared_ptr<JsonBody> JsonBody::New(std::shared_ptr<net::HttpCall> call,
 JsonBody::JsonBody(std::shared_ptr<net::HttpCall> call, const google::protobuf::Descriptor& type, Form form)
     : call_(std::move(call)), form_(form), encoder_(type, /*for_html=*/form == Form::kLines) {}
 
-void JsonBody::Start(size_t request_bytes, EndTask on_end) {
-  held_bytes_ = request_bytes;
-  ChargeHeld();
+void JsonBody::Start(EndTask on_end) {
   on_end_ = std::move(on_end);
   call_->OnCancelled([weak = weak_from_this()] {
     if (const std::shared_ptr<JsonBody> self = weak.lock()) self->Leave();
@@ -86,11 +85,19 @@ void JsonBody::AddParts(std::span<Part> parts) {
   PumpLater();
 }
 
+void JsonBody::Expect(size_t bytes) {
+  expected_bytes_ = bytes;
+  ChargeHeld();
+}
+
 // Lets the connection count what waits here.
 void JsonBody::ChargeHeld() {
-  const size_t held = held_bytes_.load();
-  if (held <= charged_bytes_) return;
-  call_->Expect(held - std::exchange(charged_bytes_, held));
+  if (closed_) return;
+  // A call that waits for room would wait for its own messages.
+  if (awaits_room_) return call_->Expect(0);
+  const size_t held =
+      held_bytes_.load() + (input_held_ ? 0 : input_.size()) + input_.pinned_bytes() + json_.size();
+  call_->Expect(std::max(expected_bytes_, held == 0 ? 0 : held + call_->queued_bytes()));
 }
 
 void JsonBody::Finish(net::StatusCode code, std::string message) {
@@ -122,19 +129,34 @@ size_t JsonBody::queued_bytes() const {
   return text + waiting_bytes_.load();
 }
 
+bool JsonBody::PauseForMemory() {
+  const size_t queued = queued_bytes();
+  if (queued <= net::kUnpausedBytes || queued <= call_->WriterShare()) return false;
+  // First the mark, then the task that tests it.
+  if (!paused_.exchange(true)) PumpLater();
+  return true;
+}
+
 void JsonBody::PumpLater() {
   if (pump_due_.exchange(true)) return;
   call_->executor().Post([self = shared_from_this()] { self->Pump(); });
 }
 
-// Translates and sends as much as the client takes.
-void JsonBody::Pump() {
+// Translates and sends as much as the client takes. `has_room`: there is memory for the messages of a source.
+void JsonBody::Pump(bool has_room) {
   pump_due_ = false;
-  if (closed_) return;
-  ChargeHeld();
+  if (closed_ || awaits_room_) return;
   const bool finished = TakeParts();
-  while (call_->queued_bytes() < kAheadBytes && TranslateSlice()) {
-    if (json_.size() >= kSliceBytes) Send();
+  const size_t ahead = std::clamp(call_->WriterShare(), base::MemoryBudget::kOwnBytes, kAheadBytes);
+  const size_t slice = std::min(ahead, kSliceBytes);
+  while (call_->queued_bytes() < ahead) {
+    if (!has_room && NeedsSource()) {
+      if (!started_) Send();  // a response that asks before its head does not count as a stream
+      if (started_ && !call_->AskForRoom()) return AwaitRoom();
+      has_room = started_;
+    }
+    if (!TranslateSlice(slice)) break;
+    if (json_.size() >= slice) Send();
   }
   if (broken_) {
     KVD_LOG(kError, "a service wrote a malformed response", {"path", call_->request().path});
@@ -143,10 +165,27 @@ void JsonBody::Pump() {
   const bool translated = parts_.empty() && input_.empty();
   if (translated && finished) return End();
   if (form_ == Form::kLines || started_) Send();
+  ChargeHeld();
   TellWritable();
-  if (!translated || above_high_mark_) {
-    call_->WhenQueuedBelow(kAheadBytes / 2, [self = shared_from_this()] { self->Pump(); });
+  if (!translated || above_high_mark_ || paused_) {
+    const size_t below = translated && paused_ ? net::kUnpausedBytes : ahead / 2;
+    call_->WhenQueuedBelow(below, [self = shared_from_this()] { self->Pump(); });
   }
+}
+
+bool JsonBody::NeedsSource() const {
+  return input_.empty() && !parts_.empty() && parts_.front().source != nullptr;
+}
+
+// Thousands of watchers may share an event, but each has its own text of it.
+void JsonBody::AwaitRoom() {
+  Send();
+  awaits_room_ = true;
+  ChargeHeld();
+  call_->WhenRoom(std::min(parts_.front().size, kHighBytes), [self = shared_from_this()] {
+    self->awaits_room_ = false;
+    self->Pump(/*has_room=*/true);
+  });
 }
 
 // Returns whether nothing will be added.
@@ -160,7 +199,9 @@ bool JsonBody::TakeParts() {
 void JsonBody::TellWritable() {
   const size_t queued = queued_bytes();
   if (queued >= kHighBytes) above_high_mark_ = true;
-  if (queued >= kLowBytes || !above_high_mark_.exchange(false)) return;
+  const bool is_low = queued < kLowBytes && above_high_mark_.exchange(false);
+  const bool is_taken = queued <= net::kUnpausedBytes && paused_.exchange(false);
+  if (!is_low && !is_taken) return;
   std::shared_ptr<net::WriteEvents> events;
   {
     base::MutexLock lock(mutex_);
@@ -170,24 +211,25 @@ void JsonBody::TellWritable() {
 }
 
 // Returns false if there is nothing to translate.
-bool JsonBody::TranslateSlice() {
+bool JsonBody::TranslateSlice(size_t most_bytes) {
   if (broken_) return false;
   if (input_.empty()) {
     if (parts_.empty()) return false;
     Part& part = parts_.front();
     input_held_ = part.source == nullptr;
-    net::Message bytes = part.source != nullptr ? part.source->Next(kSliceBytes) : std::move(part.bytes);
+    net::Message bytes = part.source != nullptr ? part.source->Next(most_bytes) : std::move(part.bytes);
     part.size -= std::min(part.size, bytes.size());
     input_.Append(std::move(bytes));
     if (part.size == 0) parts_.pop_front();
   }
   iovec ranges[2];
   if (input_.Ranges(ranges, 2) == 0) return false;
-  const size_t size = std::min(ranges[0].iov_len, kSliceBytes);
+  const size_t size = std::min(ranges[0].iov_len, most_bytes);
   waiting_bytes_ -= size;
   if (input_held_) held_bytes_ -= size;
   Translate(std::string_view(static_cast<const char*>(ranges[0].iov_base), size));
   input_.Take(size);
+  input_.Shrink();
   return true;
 }
 
@@ -209,6 +251,7 @@ void JsonBody::Translate(std::string_view bytes) {
 
 void JsonBody::Send() {
   if (json_.empty()) return;
+  json_.shrink_to_fit();  // only its size is charged
   if (started_) return call_->WriteBody(std::exchange(json_, {}));
   started_ = true;
   call_->StartBody(OkResponse(std::exchange(json_, {})));
@@ -227,6 +270,7 @@ void JsonBody::End() {
 
 void JsonBody::End(net::StatusCode code, std::string_view message) {
   const bool failed = code != net::StatusCode::kOk;
+  call_->Expect(failed ? expected_bytes_ : 0);  // after a deadline, the handler may still make its response
   if (failed && form_ == Form::kLines) {
     base::StrAppend(&json_, "{\"error\":", StatusJson(code, message, /*for_html=*/true), "}\n");
   }
@@ -238,6 +282,7 @@ void JsonBody::End(net::StatusCode code, std::string_view message) {
     if (form_ == Form::kLines) response.body = std::move(json_);
     call_->Reply(std::move(response));
   } else {
+    json_.shrink_to_fit();
     call_->Reply(OkResponse(std::move(json_)));
   }
   Close(code);
@@ -257,6 +302,7 @@ void JsonBody::Leave() {
 void JsonBody::Close(net::StatusCode code) {
   closed_ = true;
   parts_.clear();
+  input_.Clear();
   {
     base::MutexLock lock(mutex_);
     finished_ = true;

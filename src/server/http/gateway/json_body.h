@@ -39,8 +39,9 @@ class JsonBody final : public std::enable_shared_from_this<JsonBody> {
   // Gets the status that the client got; kCancelled if it left before the status was known.
   using EndTask = absl::AnyInvocable<void(net::StatusCode)>;
   // On the I/O thread, once. `on_end` runs there when the response is complete or the client has left.
-  // `request_bytes`: how much of the request the call keeps until then.
-  void Start(size_t request_bytes, EndTask on_end);
+  void Start(EndTask on_end);
+  // On the I/O thread. As net::UnaryCall::Expect.
+  void Expect(size_t bytes);
 
   void AddMessage(net::Message message);
   // Begins a message, whose bytes follow. Until then nothing else may be added.
@@ -57,6 +58,8 @@ class JsonBody final : public std::enable_shared_from_this<JsonBody> {
   // Bytes that the client has not taken. When they have reached FrontDoorOptions::stream_high_bytes, OnWritable
   // follows.
   size_t queued_bytes() const;
+  // As in net::UnaryCall.
+  bool PauseForMemory();
   // True once the client cannot receive anything more.
   bool cancelled() const { return call_->cancelled(); }
 
@@ -73,9 +76,11 @@ class JsonBody final : public std::enable_shared_from_this<JsonBody> {
   void AddParts(std::span<Part> parts);
   void ChargeHeld();
   void PumpLater();
-  void Pump();
+  void Pump(bool has_room = false);
+  bool NeedsSource() const;
+  void AwaitRoom();
   bool TakeParts();
-  bool TranslateSlice();
+  bool TranslateSlice(size_t most_bytes);
   void Translate(std::string_view bytes);
   void TellWritable();
   void Send();
@@ -89,9 +94,10 @@ class JsonBody final : public std::enable_shared_from_this<JsonBody> {
   const Form form_;
 
   std::atomic<size_t> waiting_bytes_{0};  // added and not translated
-  // The part of them that exists and belongs to this response alone, and the request.
+  // The part of them that exists and belongs to this response alone.
   std::atomic<size_t> held_bytes_{0};
   std::atomic<bool> above_high_mark_{false};
+  std::atomic<bool> paused_{false};  // for memory
   std::atomic<bool> pump_due_{false};
 
   base::Mutex mutex_;
@@ -103,13 +109,14 @@ class JsonBody final : public std::enable_shared_from_this<JsonBody> {
 
   // For the I/O thread.
   EndTask on_end_;
-  std::deque<Part> parts_;    // taken from added_
-  net::OutBuffer input_;      // the part that is being translated
-  bool input_held_ = false;   // held_bytes_ counts it
-  size_t charged_bytes_ = 0;  // the most that held_bytes_ has been
+  std::deque<Part> parts_;     // taken from added_
+  net::OutBuffer input_;       // the part that is being translated
+  bool input_held_ = false;    // held_bytes_ counts it
+  size_t expected_bytes_ = 0;  // see Expect
   JsonEncoder encoder_;
   std::string prefix_;  // of the next message, as in gRPC
   std::string json_;    // translated and not written to the call
+  bool awaits_room_ = false;
   bool started_ = false;
   bool closed_ = false;
   bool broken_ = false;  // a service wrote something that is no message

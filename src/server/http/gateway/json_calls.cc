@@ -45,7 +45,7 @@ class JsonCall : public Call {
   std::string_view peer() const override { return http_->request().peer; }
   bool cancelled() const override { return late_.load(std::memory_order_relaxed) || http_->cancelled(); }
   base::Executor& executor() const override { return http_->executor(); }
-  bool IsMemoryShort() const override { return http_->IsMemoryShort(); }
+  bool PauseForMemory() override { return body_->PauseForMemory(); }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return http_->RefuseLongAnswer(bytes);
   }
@@ -167,7 +167,7 @@ class JsonUnaryCall final : public JsonCall<net::UnaryCall::State>,
 
   bool AskForRoom() override { return http_->AskForRoom(); }
   void WhenRoom(size_t bytes, base::Task task) override { http_->WhenRoom(bytes, std::move(task)); }
-  void Expect(size_t bytes) override { http_->Expect(bytes); }
+  void Expect(size_t bytes) override { body_->Expect(bytes); }
 
   void AddHandle() override { handles_.fetch_add(1, std::memory_order_relaxed); }
   void DropHandle() override {
@@ -178,7 +178,7 @@ class JsonUnaryCall final : public JsonCall<net::UnaryCall::State>,
 
  private:
   void Begin() {
-    body_->Start(request_.size(), [self = shared_from_this()](net::StatusCode code) { self->End(code); });
+    body_->Start([self = shared_from_this()](net::StatusCode code) { self->End(code); });
   }
   void Claim() { KVD_CHECK(!claimed_.exchange(true), "a call is answered once"); }
   bool Fits(uint64_t size) {
@@ -222,8 +222,7 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
   void Start() {
     size_t request_bytes = 0;
     for (const std::string& request : requests_) request_bytes += request.size();
-    body_->Start(request_bytes,
-                 [self = shared_from_this()](net::StatusCode code) { self->Report(self->request_, code); });
+    body_->Start([self = shared_from_this()](net::StatusCode code) { self->Report(self->request_, code); });
     body_->SetEvents(shared_from_this());
     WatchDeadline(weak_from_this(), &JsonStreamCall::Cancel);
     CountStart(requests_.size(), request_bytes);
@@ -251,6 +250,12 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
   }
   void Finish(net::StatusCode code, std::string message) override { body_->Finish(code, std::move(message)); }
   size_t queued_bytes() const override { return body_->queued_bytes(); }
+  void Reserve(size_t bytes, base::Task task) override {
+    http_->WhenRoom(bytes, [body = body_, bytes, go_on = std::move(task)]() mutable {
+      body->Expect(bytes);
+      go_on();
+    });
+  }
   void PauseReading() override { paused_ = true; }
   void ResumeReading() override {
     if (!paused_.exchange(false)) return;

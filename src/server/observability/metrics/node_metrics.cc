@@ -295,6 +295,8 @@ void CollectMemoryMetrics(const base::MemoryBudget& memory, base::MetricSink& si
   sink.Gauge("kvd_memory_requests_bytes",
              "Memory that requests and responses take, not counting very small ones.",
              static_cast<double>(memory.used()));
+  sink.Gauge("kvd_memory_waiting_connections", "Connections whose next response waits for memory.",
+             static_cast<double>(memory.waiting()));
   using Refusal = base::MemoryBudget::Refusal;
   for (const Refusal what : {Refusal::kRequest, Refusal::kAnswer, Refusal::kCall, Refusal::kConnection}) {
     sink.Counter("kvd_memory_refusals_total",

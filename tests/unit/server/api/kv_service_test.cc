@@ -210,8 +210,9 @@ TEST_F(LongRange, IsNotReadAhead_WhileMemoryIsShort) {
     EXPECT_LT(call->queued_bytes(), 300'000);
     call->TakeMore(call->queued_bytes());
   }
-  call->TakeMore(1000);
+  cluster_.RunFor(std::chrono::seconds(2));
   call->SetMemoryShort(false);
+  call->TakeMore(call->queued_bytes());
   cluster_.RunFor(std::chrono::seconds(2));
   EXPECT_GT(call->queued_bytes(), 1'000'000) << "there is memory again";
   call->TakeMore(call->announced_bytes());

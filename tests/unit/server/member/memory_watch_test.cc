@@ -41,7 +41,7 @@ TEST_F(MemoryWatchTest, MemoryThatIsNotCharged_LeavesLessForRequests) {
     EXPECT_TRUE(Becomes([&] { return budget_.limit() + 200 * kMiB < before; }));
     // The same memory as a charge: it does not count twice.
     base::MemoryCharge charge(budget_, "other");
-    charge.Set(other.size());
+    charge.Set({.other = other.size()});
     EXPECT_TRUE(Becomes([&] { return budget_.limit() == before; }));
   }
   background_.Stop();

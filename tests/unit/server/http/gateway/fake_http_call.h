@@ -84,7 +84,7 @@ class FakeHttpCall final : public net::HttpCall {
   }
   bool AskForRoom() override { return true; }
   void WhenRoom(size_t, base::Task task) override { io_.Post(std::move(task)); }
-  void Expect(size_t bytes) override { expected_bytes_ += bytes; }
+  void Expect(size_t bytes) override { expected_bytes_ = bytes; }
   std::optional<std::string> RefuseLongAnswer(size_t) const override {
     return memory_is_short ? std::optional<std::string>("no memory") : std::nullopt;
   }
