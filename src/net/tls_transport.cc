@@ -41,7 +41,7 @@ class TlsTransport final : public Transport {
   }
 
   void Close() override {
-    session_->Shutdown();
+    session_->Close();
     boost::system::error_code ignored;
     socket_.close(ignored);
   }

@@ -96,7 +96,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     if (!url_.ok()) return Finish(url_.status());
     client_->exchanges.insert(shared_from_this());
     RestartTimeout();
-    socket_ = client_->TakeIdle(host_);
+    if (!options_.own_connection) socket_ = client_->TakeIdle(host_);
     reused_ = socket_.has_value();
     if (reused_) {
       Write();
@@ -114,7 +114,8 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     timer_.cancel();
     if (dial_) dial_->Cancel();
     bool reusable = responses_.size() == requests_ && socket_ && head_.keep_alive && body_.done() &&
-                    leftover_.empty() && options_.silence_timeout == base::Nanos(0);
+                    leftover_.empty() && options_.silence_timeout == base::Nanos(0) &&
+                    !options_.own_connection;
     if (reusable && !client_->stopped) {
       client_->GiveIdle(host_, *std::move(socket_), options_.idle_timeout);
       socket_.reset();

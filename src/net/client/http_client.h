@@ -72,6 +72,8 @@ struct HttpCallOptions {
   // Whether the request is sent again if a kept connection ends without a response. The server has usually closed it
   // before, but may have acted on the request.
   bool may_arrive_twice = true;
+  // The call opens a connection, and closes it afterwards.
+  bool own_connection = false;
   // For CallAll: how long the first response may wait for the others.
   base::Nanos further_timeout = std::chrono::milliseconds(500);
 };

@@ -102,7 +102,7 @@ class Socket::Stream : public std::enable_shared_from_this<Socket::Stream> {
 
   void Close(error_code& error) {
     if (!socket_.is_open()) return;
-    session_->Shutdown();
+    session_->Close();
     socket_.close(error);
   }
 

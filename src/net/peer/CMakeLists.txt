@@ -2,6 +2,7 @@ kvd_part(net peer
   SOURCES
     address_check.cc
     append_stats.cc
+    handshake_probe.cc
     message_codec.cc
     peer.cc
     peer_core.cc

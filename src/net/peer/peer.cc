@@ -227,15 +227,21 @@ void Peer::Attach(StreamKind kind, const std::shared_ptr<StreamWriter>& writer) 
   writer->Start();
 }
 
-void Peer::Detach(StreamKind kind, StreamWriter* writer, bool unsent) {
+void Peer::Detach(StreamKind kind, StreamWriter* writer, bool unsent, bool is_orderly) {
   {
     base::MutexLock lock(mutex_);
     auto& slot = writers_[LaneOf(kind)];
     if (slot.get() == writer) {
       slot.reset();
       Lane& lane = lanes_[LaneOf(kind)];
-      lane.attached = false;
-      DropQueue(lane);
+      // Raft repeats a lost append, but a lost proposal fails only after its timeout.
+      for (OutgoingMessage& m : std::exchange(lane, {}).queue) {
+        if (is_orderly && m.type != raftpb::MsgApp && Push(std::move(m))) {
+          Wake();
+        } else {
+          ++send_failures_;
+        }
+      }
     }
   }
   if (unsent) ++send_failures_;
@@ -327,7 +333,9 @@ void Peer::OnSaysRemoved() {
 }
 
 void Peer::ProbeIfDue(base::Nanos now) {
-  if (remote_ || probing_ || stopped_ || now < next_probe_) return;
+  if (remote_ || stopped_) return;
+  handshake_->RunIfDue(*core_, Url(), now);
+  if (probing_ || now < next_probe_) return;
   probing_ = true;
   next_probe_ = now + core_->options.probe_interval;
   PeerRequest request;
@@ -405,7 +413,7 @@ void Peer::Deactivate(std::string_view action, const absl::Status& why) {
 }
 
 void Peer::SetOwnStream(StreamKind kind, bool is_open) {
-  own_streams_[LaneOf(kind)] = is_open;
+  if (own_streams_[LaneOf(kind)].exchange(is_open) != is_open) handshake_->RunSoon();
 }
 
 // A firewall or a wrong URL causes refusals too. In these cases the peer still reads its streams.
@@ -430,6 +438,7 @@ PeerCounters Peer::Counters() const {
   c.received_failures = receive_failures_;
   c.disconnects = disconnects_;
   c.own_stream = own_streams_[0] || own_streams_[1];
+  c.tls_error = handshake_->error();
   c.snapshots_sent = snapshots_sent_.Values();
   c.snapshots_received = snapshots_received_.Values();
   c.round_trips = round_trips_.Values();

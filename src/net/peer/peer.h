@@ -17,6 +17,7 @@
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "net/io_thread.h"
+#include "net/peer/handshake_probe.h"
 #include "net/peer/message_codec.h"
 #include "net/peer/peer_core.h"
 
@@ -55,8 +56,9 @@ class Peer : public std::enable_shared_from_this<Peer>, private WorkNode {
   bool stopped() const { return stopped_; }
 
   void Attach(StreamKind kind, const std::shared_ptr<StreamWriter>& writer);
-  // `unsent`: the writer had messages that it did not write completely.
-  void Detach(StreamKind kind, StreamWriter* writer, bool unsent);
+  // `unsent`: the writer had messages that it did not write completely. `is_orderly`: the queued messages are posted
+  // instead of dropped.
+  void Detach(StreamKind kind, StreamWriter* writer, bool unsent, bool is_orderly);
   // Removes the next messages for a stream from their queue: about `max_bytes`, and at least one if the queue
   // is not empty. Sets *more if messages are left.
   std::vector<OutgoingMessage> Take(StreamKind kind, size_t max_bytes, bool* more);
@@ -133,6 +135,7 @@ class Peer : public std::enable_shared_from_this<Peer>, private WorkNode {
   const uint64_t id_;
   const std::string hex_id_;
   const bool remote_;
+  const std::shared_ptr<HandshakeProbe> handshake_ = std::make_shared<HandshakeProbe>();
 
   mutable base::Mutex mutex_;
   std::vector<std::string> urls_ ABSL_GUARDED_BY(mutex_);

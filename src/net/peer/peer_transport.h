@@ -193,6 +193,7 @@ struct PeerCounters {
   bool stream_msgapp = false;         // the peer has opened this stream
   bool stream_message = false;        // the peer has opened this stream
   bool own_stream = false;            // this member has opened a stream at the peer's URL
+  std::string tls_error;              // why a new TLS connection to the peer is refused; empty if it is not
 };
 
 class PeerTransport {

@@ -56,6 +56,7 @@ void StreamReader::DropConnection() {
 
 void StreamReader::StartDial() {
   have_head_ = false;
+  is_leaving_ = false;
   head_bytes_.clear();
   refusal_.clear();
   decoder_ = std::make_unique<StreamDecoder>(kind_, core_->options.member_id, peer_->id(),
@@ -232,6 +233,10 @@ void StreamReader::Close(const absl::Status& why) {
 }
 
 void StreamReader::OnTick(base::Nanos now) {
+  // The peer then ends the stream, and the messages that it has written still arrive.
+  if (socket_ && socket_->tls() != nullptr && socket_->tls()->is_ending() &&
+      !std::exchange(is_leaving_, true))
+    socket_->ShutdownSend();
   if (now > deadline_) Fail("read", absl::DeadlineExceededError("i/o timeout"));
 }
 

@@ -59,6 +59,7 @@ class StreamReader final : public PeerConnection {
   std::string request_;
   std::unique_ptr<char[]> buffer_;
   bool have_head_ = false;
+  bool is_leaving_ = false;  // the sending side is closed
   std::string head_bytes_;
   HttpHead head_;
   HttpBodyReader body_;

@@ -140,12 +140,15 @@ void StreamWriter::WatchForClose() {
     IoThread::Batch batch(self->core_->thread);
     if (!ec)
       return self->Close(absl::InvalidArgumentError("the peer sent data on a stream that only it may read"));
-    self->Close(ec == asio::error::eof ? absl::UnavailableError("closed by the peer")
-                                       : SocketError("stream", ec));
+    if (ec != asio::error::eof) return self->Close(SocketError("stream", ec));
+    self->End(absl::UnavailableError("closed by the peer"), /*is_orderly=*/true);
   });
 }
 
 void StreamWriter::OnTick(base::Nanos now) {
+  if (socket_.tls() != nullptr && socket_.tls()->is_ending())
+    return End(absl::UnavailableError("the certificate of this connection is no longer trusted"),
+               /*is_orderly=*/true);
   bool stuck = false;
   {
     base::MutexLock lock(mutex_);
@@ -162,6 +165,10 @@ void StreamWriter::OnTick(base::Nanos now) {
 }
 
 void StreamWriter::Close(const absl::Status& why) {
+  End(why, /*is_orderly=*/false);
+}
+
+void StreamWriter::End(const absl::Status& why, bool is_orderly) {
   if (std::exchange(closed_, true)) return;
   auto keep = shared_from_this();
   bool unsent;
@@ -178,7 +185,7 @@ void StreamWriter::Close(const absl::Status& why) {
             {"stream-writer-type", kind_ == StreamKind::kMsgApp ? "stream MsgApp v2" : "stream Message"},
             {"local-member-id", core_->member_hex}, {"remote-peer-id", peer_->hex_id()}, {"error", why});
   }
-  peer_->Detach(kind_, this, unsent);
+  peer_->Detach(kind_, this, unsent, is_orderly);
 }
 
 }  // namespace kvd::net

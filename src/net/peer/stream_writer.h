@@ -52,6 +52,8 @@ class StreamWriter final : public PeerConnection {
 
   void OnWritten(boost::system::error_code ec, size_t n);
   void WatchForClose();
+  // `is_orderly`: the peer still reads what was written, and can get the queued messages in another way.
+  void End(const absl::Status& why, bool is_orderly);
   std::shared_ptr<StreamWriter> self() { return std::static_pointer_cast<StreamWriter>(shared_from_this()); }
 
   const std::shared_ptr<PeerCore> core_;

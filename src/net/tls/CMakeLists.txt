@@ -5,10 +5,12 @@ kvd_part(net tls
     chain.cc
     cipher_suites.cc
     names.cc
+    open_connections.cc
     peer_check.cc
     pem_files.cc
     self_signed.cc
     system_cas.cc
+    tls_checks.cc
     tls_context.cc
     tls_session.cc
   DEPS absl::status absl::statusor absl::span

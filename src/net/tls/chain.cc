@@ -67,10 +67,10 @@ std::optional<Refusal> CheckAlone(const Certificate& certificate, const ChainRul
     return Refuse(X509_V_ERR_CERT_REJECTED, "unhandled critical extension ",
                   certificate.unknown_critical_extension, " in ", QuotedSubject(certificate));
   }
-  if (rules.now < certificate.not_before || rules.now > certificate.not_after) {
-    const bool early = rules.now < certificate.not_before;
+  if (rules.now && (*rules.now < certificate.not_before || *rules.now > certificate.not_after)) {
+    const bool early = *rules.now < certificate.not_before;
     return Refuse(early ? X509_V_ERR_CERT_NOT_YET_VALID : X509_V_ERR_CERT_HAS_EXPIRED,
-                  "certificate has expired or is not yet valid: current time ", TimeText(rules.now),
+                  "certificate has expired or is not yet valid: current time ", TimeText(*rules.now),
                   early ? " is before " : " is after ",
                   TimeText(early ? certificate.not_before : certificate.not_after), " for ",
                   QuotedSubject(certificate));
@@ -88,10 +88,18 @@ std::optional<Refusal> CheckPresented(const Certificate& certificate, absl::Span
   return CheckAlone(listed == trusted.end() ? certificate : *listed, rules);
 }
 
-std::optional<Refusal> CheckTrusted(const Certificate& ca, const ChainRules& rules) {
-  if (!rules.is_revoked || !rules.is_revoked(ca)) return CheckAlone(ca, rules);
-  return Refuse(X509_V_ERR_CERT_REVOKED, "the CA ", QuotedSubject(ca), " with the serial ",
-                SerialHex(ca.x509.get()), " is revoked");
+std::optional<Refusal> CheckRevocations(const Path& path, const ChainRules& rules) {
+  for (size_t i = 0; rules.is_revoked && i < path.size(); ++i) {
+    if (!rules.is_revoked(*path[i], i + 1 < path.size() ? path[i + 1] : nullptr)) continue;
+    const std::string serial = SerialHex(path[i]->x509.get());
+    // This text is that of etcd.
+    if (i == 0)
+      return Refusal{X509_V_ERR_CERT_REVOKED,
+                     base::StrCat("transport: certificate serial ", serial, " revoked")};
+    return Refuse(X509_V_ERR_CERT_REVOKED, "the CA ", QuotedSubject(*path[i]), " with the serial ", serial,
+                  " is revoked");
+  }
+  return std::nullopt;
 }
 
 // Whether the CA may stand above these certificates.
@@ -181,7 +189,7 @@ class PathSearch {
       hint_ = base::StrCat(QuotedSubject(issuer), " was tried, but ", problem);
       return false;
     }
-    return Passes(is_trusted ? CheckTrusted(issuer, rules_) : CheckPresented(issuer, trusted_, rules_));
+    return Passes(is_trusted ? CheckAlone(issuer, rules_) : CheckPresented(issuer, trusted_, rules_));
   }
 
   // Constraints cost time by the number of names, so they are checked only once all signatures are known to be good.
@@ -191,6 +199,7 @@ class PathSearch {
       if (!below.empty() && !Passes(CheckConstraints(*certificate, below))) return false;
       below.push_back(certificate);
     }
+    if (!Passes(CheckRevocations(path_, rules_))) return false;
     return HasValidPolicies(path_) ||
            Passes(Refuse(X509_V_ERR_CERT_REJECTED, "the chain has invalid policies"));
   }
@@ -220,14 +229,15 @@ std::optional<Refusal> VerifyChain(absl::Span<const Certificate> presented,
   const Certificate& leaf = presented.front();
   if (!leaf.key_problem.empty()) return Refuse(X509_V_ERR_CERT_REJECTED, leaf.key_problem);
   if (std::optional<Refusal> refusal = CheckPresented(leaf, trusted, rules)) return refusal;
-  if (const absl::Status named = rules.server ? CheckHost(leaf.names, *rules.server) : absl::OkStatus();
+  if (const absl::Status named =
+          rules.server && rules.checks_host ? CheckHost(leaf.names, *rules.server) : absl::OkStatus();
       !named.ok()) {
     return Refusal{
         ParseAddress(*rules.server) ? X509_V_ERR_IP_ADDRESS_MISMATCH : X509_V_ERR_HOSTNAME_MISMATCH,
         std::string(named.message())};
   }
   if (std::ranges::any_of(trusted, [&](const Certificate& one) { return one.der == leaf.der; }))
-    return std::nullopt;
+    return CheckRevocations({&leaf}, rules);
   return PathSearch(presented, trusted, rules).Run();
 }
 

@@ -18,14 +18,16 @@ namespace kvd::net::tls_internal {
 struct Refusal {
   int code = X509_V_ERR_CERT_REJECTED;  // OpenSSL chooses the alert for the peer by it
   std::string text = {};
+  bool is_of_allowed_names = false;
 };
 
 struct ChainRules {
   std::optional<std::string> server =
-      {};           // the host that the certificate must be for; none: it is a client's
-  int64_t now = 0;  // seconds since 1970
-  // A trusted CA for which this is true ends no chain.
-  std::function<bool(const Certificate&)> is_revoked = {};
+      {};  // the host that the certificate must be for; none: it is a client's
+  bool checks_host = true;
+  std::optional<int64_t> now = 0;  // seconds since 1970; none: dates are not checked
+  // A chain that has a certificate for which this is true does not count. `issuer` is null for the trusted one.
+  std::function<bool(const Certificate&, const Certificate* issuer)> is_revoked = {};
 };
 
 // `presented` has the peer's own certificate first, and then others in any order. REQUIRES: it is not empty.

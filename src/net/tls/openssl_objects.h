@@ -27,6 +27,12 @@ using CrlPtr = Owned<X509_CRL, X509_CRL_free>;
 using BioPtr = Owned<BIO, BIO_free_all>;
 using KeyPtr = Owned<EVP_PKEY, EVP_PKEY_free>;
 
+// Another owner of the same certificate.
+inline X509Ptr Share(X509* certificate) {
+  X509_up_ref(certificate);
+  return X509Ptr(certificate);
+}
+
 // Returns the text of the first error in OpenSSL's queue, and empties the queue.
 inline std::string TakeSslError() {
   const unsigned long code = ERR_get_error();

@@ -1,10 +1,10 @@
-// The checks of a peer's certificates in a handshake: the chain, the revocation lists and the allowed names.
+#include "net/tls/peer_check.h"
+
+#include <openssl/x509v3.h>
 
 #include <algorithm>
-#include <optional>
-#include <string>
+#include <functional>
 #include <utility>
-#include <vector>
 
 #include "base/strings.h"
 #include "net/tls/tls_internal.h"
@@ -12,36 +12,56 @@
 namespace kvd::net::tls_internal {
 namespace {
 
-// Like etcd, this compares only the serial number and not the issuer.
-std::optional<Refusal> CheckRevocation(const std::vector<CrlPtr>& lists,
-                                       const std::vector<Certificate>& presented) {
-  for (const CrlPtr& list : lists) {
-    for (const Certificate& certificate : presented) {
-      const X509* x509 = certificate.x509.get();
-      if (X509_CRL_get0_by_serial(list.get(), nullptr, X509_get0_serialNumber(x509)) == 0) continue;
-      return Refusal{.text = base::StrCat("transport: certificate serial ", SerialHex(x509), " revoked")};
-    }
-  }
-  return std::nullopt;
+bool HasSignedList(const Certificate& ca, X509_CRL* list) {
+  const bool verified = ca.key() != nullptr && X509_CRL_verify(list, ca.key()) == 1;
+  ERR_clear_error();
+  return verified;
 }
 
-// For an intermediate CA of the trusted file, which a peer need not present. Only a list of its issuer counts: the
-// CA itself may have given the same serial number to another certificate.
-bool IsRevokedByIssuer(const std::vector<CrlPtr>& lists, const Certificate& ca) {
-  const X509* x509 = ca.x509.get();
-  return !ca.self_issued() && std::ranges::any_of(lists, [x509](const CrlPtr& list) {
-    return X509_NAME_cmp(X509_CRL_get_issuer(list.get()), X509_get_issuer_name(x509)) == 0 &&
-           X509_CRL_get0_by_serial(list.get(), nullptr, X509_get0_serialNumber(x509)) == 1;
+bool NamesAnotherKey(X509_CRL* list, const Certificate& ca) {
+  const Owned<AUTHORITY_KEYID, AUTHORITY_KEYID_free> signer(static_cast<AUTHORITY_KEYID*>(
+      X509_CRL_get_ext_d2i(list, NID_authority_key_identifier, nullptr, nullptr)));
+  const ASN1_OCTET_STRING* const own = X509_get0_subject_key_id(ca.x509.get());
+  return signer != nullptr && signer->keyid != nullptr && own != nullptr &&
+         ASN1_OCTET_STRING_cmp(signer->keyid, own) != 0;
+}
+
+// After a rotation two CAs can have one name. A wrong signature alone is no proof that the list is the other one's,
+// and must not admit a revoked certificate.
+bool IsListOfNamesake(X509_CRL* list, const Certificate& issuer, const Bundle& trusted) {
+  if (X509_NAME_cmp(X509_CRL_get_issuer(list), X509_get_subject_name(issuer.x509.get())) != 0 ||
+      HasSignedList(issuer, list))
+    return false;
+  return NamesAnotherKey(list, issuer) ||
+         std::ranges::any_of(trusted.certificates, [&](const Certificate& ca) {
+           return ca.subject == issuer.subject && HasSignedList(ca, list);
+         });
+}
+
+// As ChainRules::is_revoked.
+bool IsRevoked(const Trust& trust, const Certificate& certificate, const Certificate* issuer) {
+  // A root may have given its own serial number to another certificate.
+  if (trust.revoked == nullptr || (issuer == nullptr && certificate.is_ca && certificate.self_issued()))
+    return false;
+  const std::vector<Certificate>& cas = trust.trusted->certificates;
+  return std::ranges::any_of(*trust.revoked, [&](const CrlPtr& list) {
+    // This compares the name of the issuer too.
+    if (X509_CRL_get0_by_cert(list.get(), nullptr, certificate.x509.get()) != 1) return false;
+    if (issuer != nullptr) return !IsListOfNamesake(list.get(), *issuer, *trust.trusted);
+    const auto found =
+        std::ranges::find_if(cas, [&](const Certificate& ca) { return HasIssued(ca, certificate); });
+    return found == cas.end() || !IsListOfNamesake(list.get(), *found, *trust.trusted);
   });
 }
 
 std::optional<Refusal> CheckAllowedNames(const TlsOptions& options, const Certificate& leaf) {
   const std::string name = CommonName(leaf.x509.get());
   if (!options.allowed_cns.empty() && std::ranges::count(options.allowed_cns, name) == 0)
-    return Refusal{.text = base::StrCat("CommonName authentication failed (\"", name, "\")")};
+    return Refusal{.text = base::StrCat("CommonName authentication failed (\"", name, "\")"),
+                   .is_of_allowed_names = true};
   const auto covered = [&leaf](const std::string& host) { return CheckHost(leaf.names, host).ok(); };
   if (!options.allowed_hostnames.empty() && std::ranges::none_of(options.allowed_hostnames, covered))
-    return Refusal{.text = "client certificate authentication failed"};
+    return Refusal{.text = "client certificate authentication failed", .is_of_allowed_names = true};
   return std::nullopt;
 }
 
@@ -53,32 +73,48 @@ std::optional<std::string> ExpectedName(const TlsOptions& options, const Certifi
 
 // People search for the words of both OpenSSL and Go.
 Refusal NotVerified(const Refusal& cause) {
+  if (cause.code == X509_V_ERR_CERT_REVOKED) return cause;
   return {cause.code, base::StrCat("tls: failed to verify certificate: ",
                                    X509_verify_cert_error_string(cause.code), " (", cause.text, ")")};
 }
 
-}  // namespace
-
-std::optional<Refusal> CheckPeer(const TlsOptions& options, const Loaded& loaded, STACK_OF(X509) * presented,
-                                 const std::optional<std::string>& host) {
+absl::StatusOr<std::vector<Certificate>> ParsePresented(absl::Span<const X509Ptr> presented) {
+  if (presented.empty()) return absl::UnauthenticatedError("there is none");
   std::vector<Certificate> chain;
-  for (int i = 0; i < sk_X509_num(presented); ++i) {
-    X509* x509 = sk_X509_value(presented, i);
-    X509_up_ref(x509);
-    absl::StatusOr<Certificate> certificate = ParseCertificate(X509Ptr(x509));
-    if (!certificate.ok()) return NotVerified({.text = std::string(certificate.status().message())});
+  for (const X509Ptr& x509 : presented) {
+    absl::StatusOr<Certificate> certificate = ParseCertificate(Share(x509.get()));
+    if (!certificate.ok()) return certificate.status();
     chain.push_back(*std::move(certificate));
   }
-  if (chain.empty()) return NotVerified({.text = "there is none"});
-  const auto is_revoked = [&loaded](const Certificate& ca) {
-    return loaded.revoked != nullptr && IsRevokedByIssuer(*loaded.revoked, ca);
-  };
-  std::optional<Refusal> refusal = VerifyChain(
-      chain, loaded.trusted->certificates,
-      {.server = ExpectedName(options, chain.front(), host), .now = NowSeconds(), .is_revoked = is_revoked});
-  if (refusal) return NotVerified(*refusal);
-  if (loaded.revoked != nullptr) refusal = CheckRevocation(*loaded.revoked, chain);
-  return refusal ? refusal : CheckAllowedNames(options, chain.front());
+  return chain;
+}
+
+std::optional<Refusal> CheckTrust(const Trust& trust, const std::vector<Certificate>& chain,
+                                  ChainRules rules) {
+  rules.is_revoked = std::bind_front(IsRevoked, std::cref(trust));
+  const std::optional<Refusal> refusal = VerifyChain(chain, trust.trusted->certificates, rules);
+  return refusal ? NotVerified(*refusal) : refusal;
+}
+
+}  // namespace
+
+std::optional<Refusal> CheckPeer(const TlsOptions& options, const Trust& trust,
+                                 absl::Span<const X509Ptr> presented,
+                                 const std::optional<std::string>& host) {
+  const absl::StatusOr<std::vector<Certificate>> chain = ParsePresented(presented);
+  if (!chain.ok()) return NotVerified({.text = std::string(chain.status().message())});
+  const std::optional<Refusal> refusal =
+      CheckTrust(trust, *chain, {.server = ExpectedName(options, chain->front(), host), .now = NowSeconds()});
+  return refusal ? refusal : CheckAllowedNames(options, chain->front());
+}
+
+std::optional<Refusal> CheckAgain(const Trust& trust, absl::Span<const X509Ptr> presented, bool is_server) {
+  const absl::StatusOr<std::vector<Certificate>> chain = ParsePresented(presented);
+  if (!chain.ok()) return NotVerified({.text = std::string(chain.status().message())});
+  return CheckTrust(trust, *chain,
+                    {.server = is_server ? std::optional<std::string>("") : std::nullopt,
+                     .checks_host = false,
+                     .now = std::nullopt});
 }
 
 }  // namespace kvd::net::tls_internal

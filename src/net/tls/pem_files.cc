@@ -36,11 +36,33 @@ struct PemBlock {
   std::string damage = {};  // why `der` is empty
 };
 
+struct PemLine {
+  absl::string_view text;
+  int number = 0;  // from 1
+};
+
+// Where the line ends that `text` begins with. `cat` puts the next file right after an END that has no line end.
+size_t EndOfPemLine(absl::string_view text) {
+  constexpr absl::string_view kEnd = "-----END ", kDashes = "-----";
+  const size_t dashes =
+      absl::StartsWith(text, kEnd) ? text.find(kDashes, kEnd.size()) : absl::string_view::npos;
+  return dashes == absl::string_view::npos ? text.size() : dashes + kDashes.size();
+}
+
 // Files that were joined can have a byte order mark in any line.
-std::vector<absl::string_view> PemLines(std::string_view text) {
-  std::vector<absl::string_view> lines = absl::StrSplit(base::ToAbsl(text), '\n');
-  for (absl::string_view& line : lines)
-    line = absl::StripTrailingAsciiWhitespace(base::ToAbsl(base::BareLine(base::FromAbsl(line))));
+std::vector<PemLine> PemLines(std::string_view text) {
+  std::vector<PemLine> lines;
+  int number = 0;
+  for (absl::string_view rest : absl::StrSplit(base::ToAbsl(text), '\n')) {
+    ++number;
+    while (true) {
+      rest = absl::StripTrailingAsciiWhitespace(base::ToAbsl(base::BareLine(base::FromAbsl(rest))));
+      if (rest.empty()) break;
+      const size_t end = EndOfPemLine(rest);
+      lines.push_back({rest.substr(0, end), number});
+      rest = absl::StripLeadingAsciiWhitespace(rest.substr(end));
+    }
+  }
   return lines;
 }
 
@@ -71,15 +93,13 @@ void Decode(PemBlock& block) {
 // ETCD: a block may have empty lines.
 std::vector<PemBlock> ReadPem(std::string_view text) {
   std::vector<PemBlock> blocks;
-  int number = 0;
   bool is_open = false;
-  for (const absl::string_view line : PemLines(text)) {
-    ++number;
+  for (const auto& [line, number] : PemLines(text)) {
     if (std::string type = TypeIn(line); !type.empty()) {
       blocks.push_back({std::move(type), number});
       is_open = true;
     }
-    if (is_open && !line.empty()) base::StrAppend(&blocks.back().text, line, "\n");
+    if (is_open) base::StrAppend(&blocks.back().text, line, "\n");
     if (std::string type = TypeIn(line, "-----END "); !type.empty() && !std::exchange(is_open, false))
       blocks.push_back({.type = std::move(type), .line = number, .damage = "its BEGIN line is missing"});
   }
@@ -188,9 +208,7 @@ absl::Status CheckPemText(PemInput input) {
     return Unusable(
         input.name,
         "not PEM text: it has a zero byte; save UTF-16 as UTF-8, or convert DER or PKCS #12 to PEM");
-  int number = 0;
-  for (const absl::string_view line : PemLines(input.text)) {
-    ++number;
+  for (const auto& [line, number] : PemLines(input.text)) {
     const bool is_frame = absl::StartsWith(absl::StripLeadingAsciiWhitespace(line), "-----");
     if (is_frame && absl::StrContains(line, "-----BEGIN ") && TypeIn(line).empty()) {
       return Unusable(

@@ -28,7 +28,7 @@ inline constexpr size_t kMaxTlsFileBytes = size_t{256} << 20;
 // An empty file is an error.
 absl::StatusOr<std::string> ReadTlsFile(const std::string& path);
 
-// Refuses a text of which OpenSSL would silently miss blocks: one with UTF-16, indentation or joined lines.
+// Refuses a text of which OpenSSL would silently miss blocks: one with UTF-16, indentation or no line ends.
 absl::Status CheckPemText(PemInput input);
 // Ignores blocks of other types, and what CheckPemText refuses. The functions below call that first.
 Bundle ReadBundle(PemInput input);

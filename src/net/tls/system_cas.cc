@@ -65,10 +65,12 @@ absl::StatusOr<tls_internal::Bundle> ReadSystemCas() {
     for (const std::string& name : *names) files.push_back(base::JoinPath(directory, name));
   }
   std::set<std::string> texts;
+  bool has_main_file = false;
   for (const std::string& file : files) {
     absl::StatusOr<std::string> text = base::ReadUserFile(fs, file, tls_internal::kMaxTlsFileBytes);
     if (absl::IsResourceExhausted(text.status())) return text.status();
     if (!text.ok()) continue;
+    has_main_file |= file == files.front() && !text->empty();
     // The directories may have any other files.
     if (const absl::Status whole =
             file == files.front() ? tls_internal::CheckPemText({file, *text}) : absl::OkStatus();
@@ -76,7 +78,10 @@ absl::StatusOr<tls_internal::Bundle> ReadSystemCas() {
       KVD_LOG(kWarn, "ignoring CAs of the system", {"error", whole});
     texts.insert(*std::move(text));
   }
-  return tls_internal::ReadBundle({"the CAs of the system", absl::StrJoin(texts, "\n")});
+  tls_internal::Bundle cas = tls_internal::ReadBundle({"the CAs of the system", absl::StrJoin(texts, "\n")});
+  if (!has_main_file)
+    cas.skipped.push_back(base::StrCat(files.front(), ": the file is empty or cannot be read"));
+  return cas;
 }
 
 }  // namespace

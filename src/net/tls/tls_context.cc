@@ -3,6 +3,7 @@
 #include <openssl/x509v3.h>
 
 #include <algorithm>
+#include <array>
 #include <set>
 #include <utility>
 
@@ -19,6 +20,7 @@ using tls_internal::Identity;
 using tls_internal::KeyPair;
 using tls_internal::Loaded;
 using tls_internal::TakeSslError;
+using tls_internal::Trust;
 using tls_internal::WatchedFiles;
 
 namespace {
@@ -214,12 +216,21 @@ TlsContext::Impl::Impl(TlsOptions tls_options)
       client_pair_({options.client_cert_file, options.client_key_file},
                    [this] { return LoadKeyPair(options.client_cert_file, options.client_key_file); }) {}
 
-absl::StatusOr<Loaded> TlsContext::Impl::Current(Side side) {
-  Loaded loaded;
+absl::StatusOr<Trust> TlsContext::Impl::CurrentTrust(bool with_cas) {
+  Trust trust;
   absl::Status status;
-  if (side == Side::kServer ? options.DemandsCertificate() : !options.skip_verify)
-    status.Update(Fetch(*trusted_, loaded.trusted));
-  if (!options.crl_file.empty()) status.Update(Fetch(revoked_, loaded.revoked));
+  if (with_cas) status.Update(Fetch(*trusted_, trust.trusted));
+  if (!options.crl_file.empty()) status.Update(Fetch(revoked_, trust.revoked));
+  if (!status.ok()) return status;
+  return trust;
+}
+
+absl::StatusOr<Loaded> TlsContext::Impl::Current(Side side) {
+  absl::StatusOr<Trust> trust =
+      CurrentTrust(side == Side::kServer ? options.DemandsCertificate() : !options.skip_verify);
+  if (!trust.ok()) return trust.status();
+  Loaded loaded{*std::move(trust)};
+  absl::Status status;
   std::shared_ptr<const KeyPair> pair;
   if (side == Side::kClient && !options.client_cert_file.empty()) {
     status.Update(Fetch(client_pair_, pair));
@@ -252,6 +263,29 @@ absl::Status TlsContext::Impl::RenewIssued() {
   absl::StatusOr<KeyPair> pair = tls_internal::ReadKeyPair({"", pem->chain}, {"", pem->key});
   if (pair.ok()) issued_ = std::make_shared<const KeyPair>(*std::move(pair));
   return pair.status();
+}
+
+bool TlsContext::Impl::FilesLoad() {
+  // Each of them is read, also after one has failed.
+  const std::array results = {options.trusted_ca_file.empty() || trusted_->Loads(),
+                              options.crl_file.empty() || revoked_.Loads(),
+                              options.cert_file.empty() || server_pair_.Loads(),
+                              options.client_cert_file.empty() || client_pair_.Loads()};
+  return std::ranges::count(results, false) == 0;
+}
+
+uint64_t TlsContext::Impl::FileVersion() const {
+  return trusted_->version() + revoked_.version() + server_pair_.version() + client_pair_.version();
+}
+
+bool TlsContext::Impl::CheckOpenConnections() {
+  if (!round_) {
+    if (!connections.BeginRound()) return false;
+    // This cannot fail: the handshake of a connection has read both files.
+    round_ = CurrentTrust(/*with_cas=*/true).value();
+  }
+  if (!connections.ContinueRound(*round_)) round_.reset();
+  return round_.has_value();
 }
 
 absl::Status TlsContext::Covers(const std::string& host) const {

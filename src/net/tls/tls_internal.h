@@ -11,7 +11,9 @@
 #include "base/clock.h"
 #include "base/mutex.h"
 #include "net/tls/chain.h"
+#include "net/tls/open_connections.h"
 #include "net/tls/openssl_objects.h"
+#include "net/tls/peer_check.h"
 #include "net/tls/pem_files.h"
 #include "net/tls/tls_context.h"
 #include "net/tls/watched_files.h"
@@ -47,16 +49,9 @@ struct Identity {
 };
 
 // The contents of the files at the start of a handshake.
-struct Loaded {
-  std::shared_ptr<const Identity> identity;
-  std::shared_ptr<const Bundle> trusted;               // null if the peer is not verified
-  std::shared_ptr<const std::vector<CrlPtr>> revoked;  // null without a file
+struct Loaded : Trust {
+  std::shared_ptr<const Identity> identity = {};
 };
-
-// All checks of the certificates that a peer has presented, its own first. `host` is that of the URL for an
-// outgoing connection.
-std::optional<Refusal> CheckPeer(const TlsOptions& options, const Loaded& loaded, STACK_OF(X509) * presented,
-                                 const std::optional<std::string>& host);
 
 }  // namespace tls_internal
 
@@ -69,15 +64,22 @@ struct TlsContext::Impl {
   // not delay a revocation.
   absl::StatusOr<tls_internal::Loaded> Current(Side side);
   std::vector<CertificateInUse> Certificates();
+  // As in tls_checks.h.
+  bool FilesLoad();
+  uint64_t FileVersion() const;
+  bool CheckOpenConnections();
 
   const TlsOptions options;
+  tls_internal::OpenConnections connections;
 
  private:
+  absl::StatusOr<tls_internal::Trust> CurrentTrust(bool with_cas);
   absl::Status RenewIssued() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::unique_ptr<tls_internal::WatchedFiles<tls_internal::Bundle>> trusted_;
   tls_internal::WatchedFiles<std::vector<tls_internal::CrlPtr>> revoked_;
   tls_internal::WatchedFiles<tls_internal::KeyPair> server_pair_, client_pair_;
+  std::optional<tls_internal::Trust> round_;  // while CheckOpenConnections is within a round
   base::Mutex mutex_;
   std::shared_ptr<const tls_internal::KeyPair> issued_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<const tls_internal::Identity> server_ ABSL_GUARDED_BY(mutex_);

@@ -143,6 +143,7 @@ struct PeerCheck {
   Loaded loaded;
   std::optional<std::string> host = {};  // of an outgoing connection
   std::string refusal = {};
+  std::vector<tls_internal::X509Ptr> presented = {};  // empty if the peer is not verified
 };
 
 int CheckIndex() {
@@ -168,11 +169,16 @@ struct TlsSession::Impl {
         protocols(wanted),
         ssl(SSL_new(check.loaded.identity->context.get())) {}
 
+  ~Impl() { Unlist(); }
+
   // Sees all messages of the protocol that are not data.
   static void OnMessage(int sent, int version, int type, const void* bytes, size_t size, SSL* ssl,
                         void* self);
 
   void Begin(int fd, int verify_mode);
+  // These add the connection to those that the context checks again, and remove it.
+  void List();
+  void Unlist();
   Result Ended(int returned);
   bool LooksLikeTls();
 
@@ -180,7 +186,8 @@ struct TlsSession::Impl {
   const Protocols protocols;
   SocketState socket;  // outlives ssl, which refers to it
   const SslPtr ssl;
-  int key_updates = 0;  // in the present call of Read
+  std::shared_ptr<tls_internal::OpenConnection> listed;  // null if the peer is not verified
+  int key_updates = 0;                                   // in the present call of Read
   bool needs_input = false;
   bool server = false;
   bool established = false;
@@ -196,8 +203,11 @@ int tls_internal::VerifyPeer(X509_STORE_CTX* store, void*) {
   auto* check = static_cast<PeerCheck*>(SSL_get_ex_data(ssl, CheckIndex()));
   IgnoreKeyUsage(X509_STORE_CTX_get0_cert(store));
   if (SSL_get_verify_mode(ssl) == SSL_VERIFY_NONE) return 1;
+  STACK_OF(X509)* const presented = X509_STORE_CTX_get0_untrusted(store);
+  for (int i = 0; i < sk_X509_num(presented); ++i)
+    check->presented.push_back(Share(sk_X509_value(presented, i)));
   std::optional<Refusal> refusal =
-      CheckPeer(check->tls->options, check->loaded, X509_STORE_CTX_get0_untrusted(store), check->host);
+      CheckPeer(check->tls->options, check->loaded, check->presented, check->host);
   if (!refusal) return 1;
   X509_STORE_CTX_set_error(store, refusal->code);
   check->refusal = std::move(refusal->text);
@@ -232,6 +242,20 @@ void TlsSession::Impl::Begin(int fd, int verify_mode) {
   SSL_set_msg_callback(ssl.get(), OnMessage);
   SSL_set_msg_callback_arg(ssl.get(), this);
   SSL_set_verify(ssl.get(), verify_mode, nullptr);
+}
+
+void TlsSession::Impl::List() {
+  if (check.presented.empty()) return;
+  listed = std::make_shared<tls_internal::OpenConnection>();
+  listed->fd = socket.fd;
+  listed->presented = std::move(check.presented);
+  listed->is_outgoing = !server;
+  listed->judged_by = check.loaded;
+  check.tls->connections.Add(listed);
+}
+
+void TlsSession::Impl::Unlist() {
+  if (listed != nullptr) check.tls->connections.Remove(listed);
 }
 
 absl::StatusOr<std::unique_ptr<TlsSession>> TlsSession::Accept(const TlsContext& context, int fd,
@@ -332,10 +356,15 @@ TlsSession::Result TlsSession::Handshake() {
     return {Result::kFailed, 0};
   }
   impl_->established = true;
+  impl_->List();
   return {Result::kDone, 0};
 }
 
 TlsSession::Result TlsSession::Read(char* data, size_t size) {
+  if (impl_->listed != nullptr && impl_->listed->ended) {
+    impl_->error = absl::UnavailableError("tls: the peer's certificate is no longer trusted");
+    return {Result::kFailed, 0};
+  }
   impl_->socket.may_read = kReadBytes;
   impl_->key_updates = 0;
   impl_->needs_input = false;
@@ -413,6 +442,15 @@ TlsSession::Result TlsSession::Write(const iovec* ranges, int count) {
     }
   }
   return {Result::kDone, taken};
+}
+
+bool TlsSession::is_ending() const {
+  return impl_->listed != nullptr && impl_->listed->is_ending;
+}
+
+void TlsSession::Close() {
+  impl_->Unlist();
+  Shutdown();
 }
 
 void TlsSession::Shutdown() {

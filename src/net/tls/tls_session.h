@@ -3,7 +3,8 @@
 //
 // This header is for code in src/net only.
 //
-// Thread-safety: thread-compatible. Ownership: the caller owns the socket, which must outlive the session.
+// Thread-safety: thread-compatible. Ownership: the caller owns the socket, and closes it only after Close or
+// after the session is destroyed. Until then, CheckOpenConnections (tls_checks.h) may shut the socket down.
 #pragma once
 
 #include <sys/uio.h>
@@ -59,6 +60,10 @@ class TlsSession {
   Result Write(const iovec* ranges, int count);
   // Tells the peer that no more data follows, if the socket accepts the message immediately.
   void Shutdown();
+  // Shutdown, before the caller closes the socket.
+  void Close();
+  // The peer is no longer trusted, and the socket is about to be shut down. The caller may end the connection in order.
+  bool is_ending() const;
 
   // The reason after kFailed, as a text and as OpenSSL's error code (0 if the error is not from OpenSSL).
   const absl::Status& error() const;

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -40,6 +41,7 @@ class WatchedFiles {
     failed_ = !loaded.ok();
     if (loaded.ok()) {
       value_ = std::make_shared<const T>(*std::move(loaded));
+      ++version_;
     } else if (value_ == nullptr) {
       return loaded.status();
     } else if (changed) {
@@ -48,6 +50,16 @@ class WatchedFiles {
     }
     return value_;
   }
+
+  // Whether the files can be used as they are now.
+  bool Loads() {
+    Get().IgnoreError();
+    base::MutexLock lock(mutex_);
+    return !failed_;
+  }
+
+  // How many values there have been. Does not wait for a read.
+  uint64_t version() const { return version_; }
 
  private:
   using Stamp = std::array<int64_t, 7>;
@@ -66,6 +78,7 @@ class WatchedFiles {
 
   const std::vector<std::string> paths_;
   const std::function<absl::StatusOr<T>()> load_;
+  std::atomic<uint64_t> version_{0};
   base::Mutex mutex_;
   std::vector<Stamp> stamps_ ABSL_GUARDED_BY(mutex_);  // at the latest attempt
   bool failed_ ABSL_GUARDED_BY(mutex_) = false;

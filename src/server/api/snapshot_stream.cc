@@ -27,6 +27,7 @@ constexpr base::Nanos kProgressInterval = std::chrono::seconds(5);
 }  // namespace
 
 Error SnapshotStream::Begin(const Caller& caller) {
+  caller_ = caller;
   return gate_.maintenance().Snapshot(
       caller, [self = shared_from_this()] { return !self->closed_.load(std::memory_order_acquire); },
       [self = shared_from_this()](absl::StatusOr<std::shared_ptr<SnapshotImage>> image) {
@@ -57,7 +58,7 @@ void SnapshotStream::Send(std::shared_ptr<SnapshotImage> image) {
 }
 
 void SnapshotStream::WatchProgress() {
-  if (reader_ == nullptr) return;
+  if (reader_ == nullptr || EndIfForbidden()) return;
   const base::Nanos now = executor_.clock().Monotonic();
   const uint64_t taken = written_ - std::min<uint64_t>(written_, call_->queued_bytes());
   if (taken != taken_) {
@@ -71,9 +72,20 @@ void SnapshotStream::WatchProgress() {
   executor_.PostAfter(kProgressInterval, [self = shared_from_this()] { self->WatchProgress(); });
 }
 
+// As for a watch, the token may end meanwhile.
+bool SnapshotStream::EndIfForbidden() {
+  if (caller_.is_anonymous()) caller_ = gate_.CallerOf(*call_);
+  const Error refused = gate_.CheckAdmin(caller_);
+  if (refused == Error::kOk) return false;
+  Finish(*call_, refused);
+  Release();
+  return true;
+}
+
 void SnapshotStream::WriteChunks() {
   while (reader_ != nullptr && !closed_.load(std::memory_order_acquire)) {
     if (call_->queued_bytes() >= kMaxQueuedBytes) return;  // until OnWritable
+    if (EndIfForbidden()) return;
     const bool at_end = written_ == size_;
     absl::StatusOr<std::string> blob = reader_->Read(kChunkBytes);
     if (!blob.ok()) return Fail(blob.status());

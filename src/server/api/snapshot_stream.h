@@ -2,7 +2,8 @@
 // SHA-256.
 //
 // The file is made while it is sent (server/disk/snapshot_image.h). A slow client holds up the removal of
-// compacted records, so a transfer may not take long while there is little space.
+// compacted records, so a transfer may not take long while there is little space. It ends when its caller
+// is no administrator any more, or when authentication is turned on for a caller without a user.
 //
 // Threads: the callbacks of the call run on its I/O thread, everything else on the executor.
 // Ownership: borrows the gate and the executor.
@@ -39,6 +40,7 @@ class SnapshotStream final : public net::StreamHandler, public std::enable_share
   void Send(std::shared_ptr<SnapshotImage> image);
   void WriteChunks();
   void WatchProgress();
+  bool EndIfForbidden();
   void Fail(const absl::Status& status);
   void Release();
 
@@ -47,7 +49,8 @@ class SnapshotStream final : public net::StreamHandler, public std::enable_share
   const std::shared_ptr<net::StreamCall> call_;
   std::atomic<bool> closed_{false};
 
-  // On the executor only.
+  // After Begin, on the executor only.
+  Caller caller_;                         // who was admitted; anonymous while authentication is off
   std::unique_ptr<BackupReader> reader_;  // null before Send, and after the last chunk
   uint64_t size_ = 0;                     // of the database
   uint64_t written_ = 0;                  // to the call

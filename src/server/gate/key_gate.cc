@@ -1,5 +1,6 @@
 #include "server/gate/key_gate.h"
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -46,6 +47,58 @@ std::string WatchRefusal(Error error) {
                                                                     : "InvalidArgument";
   return base::StrCat("rpc error: code = ", code, " desc = ", ErrorText(error));
 }
+
+// Who may have the watches of one stream. The functions are those of WatchStreamOptions, and run on the watch executor.
+class WatchAccess {
+ public:
+  WatchAccess(const AuthStore& auth, std::function<Caller()> caller, KeyGate::OnWatch on_watch)
+      : auth_(auth), caller_(std::move(caller)), on_watch_(std::move(on_watch)) {}
+
+  std::optional<std::string> Admit(const base::KeyInterval& keys) {
+    const Caller now = caller_();
+    const Error refused = CheckWatch(auth_, now, keys);
+    if (on_watch_) on_watch_(now, keys, refused);
+    if (refused != Error::kOk) return WatchRefusal(refused);
+    if (now.is_anonymous()) {
+      has_unchecked_watches_ = true;
+    } else {
+      user_ = now.user;
+    }
+    return std::nullopt;
+  }
+
+  // A token may end while its watches go on.
+  std::optional<std::string> KeepWatch(const base::KeyInterval& keys) const {
+    if (has_unchecked_watches_) return std::nullopt;
+    const Error refused = CheckWatch(auth_, {user_, auth_.revision()}, keys);
+    if (refused != Error::kPermissionDenied) return std::nullopt;
+    return WatchRefusal(refused);
+  }
+
+  // A client that has a password sends no token while authentication is off. It logs in when it opens the stream again,
+  // but would give up a watch that is cancelled.
+  std::optional<std::string> KeepStream(const WatchStreamOptions::Watched& watched) {
+    if (!has_unchecked_watches_ || !auth_.enabled()) return std::nullopt;
+    const uint64_t revision = auth_.revision();
+    const Caller now = caller_();
+    for (const base::KeyInterval& keys : watched()) {
+      const Error refused = CheckWatch(auth_, now, keys);
+      // The change that has overtaken this check causes another one.
+      if (refused == Error::kAuthOldRevision && revision != auth_.revision()) return std::nullopt;
+      if (refused != Error::kOk) return std::string(ErrorText(refused));
+    }
+    has_unchecked_watches_ = now.is_anonymous();
+    user_ = now.user;
+    return std::nullopt;
+  }
+
+ private:
+  const AuthStore& auth_;
+  const std::function<Caller()> caller_;
+  const KeyGate::OnWatch on_watch_;
+  std::string user_;                    // whose watches these are
+  bool has_unchecked_watches_ = false;  // they began while authentication was off
+};
 
 }  // namespace
 
@@ -158,31 +211,10 @@ int64_t KeyGate::compact_revision() const {
 
 std::unique_ptr<WatchStream> KeyGate::Watch(std::function<Caller()> caller, std::shared_ptr<WatchSink> sink,
                                             OnWatch on_watch) {
-  WatchStreamOptions options;
-  // Whose watches these are; "" for those that began while authentication was off. On the watch executor.
-  auto user = std::make_shared<std::string>();
-  options.permission =
-      [&auth = node_.auth(), user, caller = std::move(caller),
-       on_watch = std::move(on_watch)](const base::KeyInterval& keys) -> std::optional<std::string> {
-    if (!auth.enabled()) {
-      if (on_watch) on_watch({}, keys, Error::kOk);
-      return std::nullopt;
-    }
-    const Caller now = caller();
-    const Error refused = CheckWatch(auth, now, keys);
-    if (on_watch) on_watch(now, keys, refused);
-    if (refused != Error::kOk) return WatchRefusal(refused);
-    *user = now.user;
-    return std::nullopt;
-  };
-  // A token may end while its watches go on.
-  options.keeps_permission = [&auth = node_.auth(),
-                              user](const base::KeyInterval& keys) -> std::optional<std::string> {
-    if (user->empty()) return std::nullopt;
-    const Error refused = CheckWatch(auth, {*user, auth.revision()}, keys);
-    if (refused != Error::kPermissionDenied) return std::nullopt;
-    return WatchRefusal(refused);
-  };
+  const auto access = std::make_shared<WatchAccess>(node_.auth(), std::move(caller), std::move(on_watch));
+  WatchStreamOptions options{.permission = std::bind_front(&WatchAccess::Admit, access),
+                             .keeps_permission = std::bind_front(&WatchAccess::KeepWatch, access),
+                             .keeps_stream = std::bind_front(&WatchAccess::KeepStream, access)};
   return node_.watch_hub().Open(std::move(sink), std::move(options));
 }
 

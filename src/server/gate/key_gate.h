@@ -84,7 +84,8 @@ class KeyGate {
 
   // Opens a stream of watches (watch_stream.h). `caller` is called for each watch that the client creates, on
   // the watch executor, since users and roles may change while the stream is open. A watch ends when its user
-  // loses the permission for it.
+  // loses the permission for it. When authentication is turned on, the stream ends unless `caller` may have all
+  // its watches.
   // `on_watch`: is told there which keys the caller wants to watch, and why it may not, if so.
   using OnWatch = std::function<void(const Caller&, const base::KeyInterval& keys, Error refused)>;
   std::unique_ptr<WatchStream> Watch(std::function<Caller()> caller, std::shared_ptr<WatchSink> sink,

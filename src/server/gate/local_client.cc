@@ -134,8 +134,13 @@ class LocalClient::Subscription::Sink final : public WatchSink, public std::enab
         [self = shared_from_this(), responses = std::move(responses)] { self->Deliver(responses); });
   }
   size_t queued_bytes() override { return queued_.load(); }
-  void Finish(absl::StatusCode, std::string_view) override {
-    executor_.Post([self = shared_from_this()] { self->Call(Error::kStopped, {}); });
+  // The client of a member that is out of service goes on elsewhere, as after a stop.
+  void Finish(absl::StatusCode, std::string_view message) override {
+    const Error cause = ErrorFromText(message);
+    const bool is_refused = cause == Error::kUserEmpty || cause == Error::kPermissionDenied ||
+                            cause == Error::kInvalidAuthToken || cause == Error::kAuthOldRevision;
+    executor_.Post(
+        [self = shared_from_this(), error = is_refused ? cause : Error::kStopped] { self->Call(error, {}); });
   }
 
   // On the executor, like all functions below.

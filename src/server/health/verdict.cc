@@ -252,10 +252,28 @@ class Judgement {
            std::ranges::count(member.unreached, peer.id) > 0;
   }
 
+  // True if it has reported that the member's new connections to the peer are refused.
+  bool CheckTls(const MemberFacts& member, const MemberFacts& peer) {
+    const kvdpb::Details* const details = DetailsOf(member);
+    // Read replicas need not reach one another.
+    if (details == nullptr || !peer.status || (member.is_read_replica && peer.is_read_replica)) return false;
+    const auto found = std::ranges::find(details->tls_errors(), peer.id, &kvdpb::Details::TlsError::peer);
+    if (found == details->tls_errors().end()) return false;
+    const bool misses = Misses(member, peer);
+    Add(misses ? "peerUnreachable" : "peerTlsFails", member.id, State::kNeedsAttention,
+        absl::StrCat(NameOf(member), misses ? " cannot reach " : " cannot open a new TLS connection to ",
+                     NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
+        absl::StrCat("The connection fails with: ", found->error(),
+                     ". Check the peer certificates and the trusted CAs of both members, and restart no "
+                     "other member. The log of ",
+                     NameOf(peer), " says why it refuses a certificate."));
+    return true;
+  }
+
   void CheckReach(const MemberFacts& member) {
     const std::string name = NameOf(member);
     for (const MemberFacts& peer : facts_.members) {
-      if (!Misses(member, peer)) continue;
+      if (CheckTls(member, peer) || !Misses(member, peer)) continue;
       Add("peerUnreachable", member.id, State::kNeedsAttention,
           absl::StrCat(name, " cannot reach ", NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
           WithQuorum("Check the network, or correct the URL with `kvctl member update`.",

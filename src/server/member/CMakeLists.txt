@@ -2,6 +2,7 @@ kvd_part(server member
   SOURCES
     awaited_voters.cc
     backup_writer.cc
+    certificate_faults.cc
     certificate_watch.cc
     cgroup.cc
     client_ports.cc

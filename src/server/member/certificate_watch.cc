@@ -1,19 +1,29 @@
 #include "server/member/certificate_watch.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <cstdint>
 #include <set>
 
+#include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/user_file.h"
+#include "net/tls/tls_checks.h"
 #include "server/bootstrap/member_tls.h"
+#include "server/config/cluster_file.h"
+#include "server/member/certificate_faults.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kCertificateCheckInterval = std::chrono::seconds(5);
+constexpr base::Nanos kConnectionRoundPause = std::chrono::seconds(1);
+constexpr base::Nanos kConnectionStepPause = std::chrono::milliseconds(4);
 constexpr base::Nanos kCertificateLogInterval = std::chrono::hours(24);
 constexpr int64_t kExpiryNoticeSeconds = int64_t{30} * 24 * 3600;
 
@@ -38,12 +48,58 @@ CertificateWatch::CertificateWatch(const Config& config, const Credentials& cred
                                    base::Executor& executor)
     : config_(config), executor_(executor) {
   for (const Port& port : {Port{"client", credentials.client_tls}, Port{"peer", credentials.peer_tls}}) {
-    if (port.tls != nullptr && !port.tls->Certificates().empty()) ports_.push_back(port);
+    if (port.tls != nullptr && (!port.tls->Certificates().empty() || !port.tls->options().crl_file.empty()))
+      ports_.push_back(port);
   }
 }
 
 void CertificateWatch::Start() {
   if (!ports_.empty()) Check();
+  for (const Port& port : ports_) CheckConnections(port);
+}
+
+void CertificateWatch::CheckConnections(const Port& port) {
+  const bool goes_on = net::CheckOpenConnections(*port.tls);
+  // The probes of the peers follow each change that this finds.
+  if (!goes_on) net::FilesLoad(*port.tls);
+  executor_.PostAfter(goes_on ? kConnectionStepPause : kConnectionRoundPause,
+                      [this, &port] { CheckConnections(port); });
+}
+
+void CertificateWatch::CheckClusterFile() {
+  const std::string path(absl::StripPrefix(config_.cluster_file, "-"));
+  // A pipe, and the file of a program with the library, may be made anew for each start.
+  if (!config_.HasClusterFile() || config_.library.is_embedded || base::IsStream(path)) return;
+  // The unit of the package gives a copied file to the member's user only at the next start.
+  const bool is_foreign = access(path.c_str(), R_OK) != 0 && errno == EACCES;
+  const absl::Status read = is_foreign ? absl::OkStatus() : ClusterFile::Read(path).status();
+  const base::MutexLock lock(mutex_);
+  cluster_file_ = read;
+}
+
+absl::Status CertificateWatch::NewFaultOfPeerCertificate() const {
+  const auto port = std::ranges::find(ports_, "peer", &Port::name);
+  if (port == ports_.end()) return absl::OkStatus();
+  const PeerCertificateFaults faults = CheckPeerCertificate(config_, *port->tls);
+  if (faults.as_server.ok()) has_passed_as_server_ = true;
+  if (faults.as_client.ok()) has_passed_as_client_ = true;
+  if (has_passed_as_server_ && !faults.as_server.ok()) return faults.as_server;
+  return has_passed_as_client_ ? faults.as_client : absl::OkStatus();
+}
+
+void CertificateWatch::ListUnusable(const Problems::Add& add) const {
+  const auto report = [&add](const absl::Status& fault) {
+    if (fault.ok()) return;
+    add("certificateUnusable", base::StrCat("could not return from a restart: ", fault.message()),
+        "Correct the file before this member restarts. `kvd --check-config` checks it.");
+  };
+  for (const Port& port : ports_) {
+    // A start does not need each file: it makes missing ones of --auto-tls again.
+    if (!net::FilesLoad(*port.tls)) report((port.name == "peer" ? PeerTls : ClientTls)(config_).status());
+  }
+  report(NewFaultOfPeerCertificate());
+  const base::MutexLock lock(mutex_);
+  report(cluster_file_);
 }
 
 void CertificateWatch::Check() {
@@ -54,6 +110,10 @@ void CertificateWatch::Check() {
     RenewIfDue(port);
     for (const net::CertificateInUse& certificate : port.tls->Certificates()) WarnIfDue(port, certificate);
   }
+  CheckClusterFile();
+  if (const absl::Status fault = NewFaultOfPeerCertificate();
+      !fault.ok() && MayLog(base::StrCat("peer", fault.code())))
+    KVD_LOG(kWarn, "other members will refuse new connections with the peer certificate", {"error", fault});
   executor_.PostAfter(kCertificateCheckInterval, [this] { Check(); });
 }
 
@@ -106,6 +166,7 @@ void CertificateWatch::Collect(base::MetricSink& sink) const {
 }
 
 void CertificateWatch::List(const Problems::Add& add) const {
+  ListUnusable(add);
   std::set<std::string> files;  // both ports may use the same one
   for (const Port& port : ports_) {
     for (const net::CertificateInUse& certificate : port.tls->Certificates()) {

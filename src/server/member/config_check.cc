@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,10 +13,15 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "net/peer/handshake_probe.h"
+#include "net/startup/blocking_loop.h"
 #include "server/archive/target.h"
+#include "server/bootstrap/bootstrap.h"
+#include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/input_text.h"
 #include "server/member/backup_writer.h"
+#include "server/member/certificate_faults.h"
 #include "server/member/credentials.h"
 #include "server/member/descriptors.h"
 #include "server/member/failover_start.h"
@@ -23,6 +29,8 @@
 #include "server/member/memory_shares.h"
 #include "server/member/part_options.h"
 #include "server/member/path_checks.h"
+#include "server/membership/peers_file.h"
+#include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
 namespace {
@@ -73,9 +81,10 @@ std::vector<absl::Status> CheckNamedFiles(const Config& config) {
 }
 
 // Only a warning, because clients may be told to expect another name.
-void CheckAdvertised(const absl::StatusOr<std::shared_ptr<const net::TlsContext>>& tls, const Urls& urls) {
+void WarnOfClientUrls(const Config& config) {
+  const absl::StatusOr<std::shared_ptr<const net::TlsContext>> tls = ClientTls(config);
   if (!tls.ok() || *tls == nullptr || (*tls)->options().skip_verify) return;
-  for (const Url& url : urls) {
+  for (const Url& url : config.advertise_client_urls) {
     if (const absl::Status valid = (*tls)->Covers(url.Hostname());
         !valid.ok() && url.IsSecure() && !url.IsUnix())
       PrintLine("warning: ", base::StrCat("the certificate ", (*tls)->options().cert_file, " is not for ",
@@ -83,10 +92,59 @@ void CheckAdvertised(const absl::StatusOr<std::shared_ptr<const net::TlsContext>
   }
 }
 
+// Empty if they are not known yet.
+std::vector<Member> MembersOf(const Config& config) {
+  std::vector<Member> stored = ReadPeers(base::PosixFileSystem(), config.MemberDir());
+  if (!stored.empty() || config.ShouldDiscover() || !config.discovery_srv.empty()) return stored;
+  return InitialMembers(config).value_or(stored);
+}
+
+// Whether one of the other members accepts this member's certificate. Nothing if none responds.
+std::optional<bool> AnyMemberAccepts(const Config& config, const std::vector<Member>& members,
+                                     const std::shared_ptr<const net::TlsContext>& tls) {
+  const std::vector<std::string> own_urls = ToStrings(config.advertise_peer_urls);
+  net::BlockingLoop loop;
+  net::PeerRequest request;
+  request.path = peer_path::kVersion;
+  std::optional<bool> accepts;
+  for (const Member& member : members) {
+    for (const std::string& url : member.peer_urls) {
+      if (member.name == config.name || !url.starts_with("https://") || std::ranges::count(own_urls, url) > 0)
+        continue;
+      const absl::Status result =
+          loop.Http(url, request, {.connect_timeout = PeerDialTimeout(config)}, tls, PeerRoutes(config))
+              .status();
+      if (result.ok()) return true;
+      if (net::IsTlsRefusal(result)) accepts = false;
+    }
+  }
+  return accepts;
+}
+
+// Why the other members would refuse a member that has started. Prints a warning where that is only possible.
+std::vector<std::string> ProblemsOfPeerCertificate(const Config& config) {
+  const absl::StatusOr<std::shared_ptr<const net::TlsContext>> tls = PeerTls(config);
+  if (!tls.ok()) return {};
+  const auto [as_server, as_client] = CheckPeerCertificate(config, **tls);
+  if (as_server.ok() && as_client.ok()) return {};
+  const std::vector<Member> members = MembersOf(config);
+  const std::optional<bool> is_accepted = AnyMemberAccepts(config, members, *tls);
+  std::vector<std::string> problems;
+  for (const absl::Status& fault : {as_server, as_client}) {
+    // The others may trust other CAs, and allow other names.
+    if (fault.ok() || (is_accepted == true && !absl::IsInvalidArgument(fault))) continue;
+    if (members.size() == 1 || (absl::IsPermissionDenied(fault) && !is_accepted)) {
+      PrintLine("warning: ", base::StrCat("by this member's own settings, ", fault.message()));
+    } else {
+      problems.emplace_back(fault.message());
+    }
+  }
+  return problems;
+}
+
 std::vector<absl::Status> CheckMachine(const Config& config) {
   std::vector<absl::Status> results = CheckNamedFiles(config);
-  CheckAdvertised(ClientTls(config), config.advertise_client_urls);
-  CheckAdvertised(PeerTls(config), config.advertise_peer_urls);
+  WarnOfClientUrls(config);
   // The settings are often checked before a restart, for which the running member is no obstacle.
   if (CheckNoMemberRuns(config, base::PosixFileSystem()).ok()) {
     for (absl::Status& result : CheckStoppedMember(config)) results.push_back(std::move(result));
@@ -106,6 +164,7 @@ int CheckConfig(const ParseResult& parsed) {
   std::vector<std::string> problems;
   problems.reserve(parsed.problems.size());
   for (const Problem& problem : parsed.problems) problems.push_back(problem.message);
+  std::string_view heading = "The start would be refused:";
   if (!parsed.settings.empty()) {
     // The checks log their own warnings, such as that of a certificate that expires.
     base::InitLogging({.level = base::LogLevel::kWarn, .format = base::LogOptions::Format::kText})
@@ -116,10 +175,14 @@ int CheckConfig(const ParseResult& parsed) {
       if (result.ok() || std::find(problems.begin(), problems.end(), message) != problems.end()) continue;
       problems.push_back(std::move(message));
     }
+    if (problems.empty()) {
+      heading = "The member would start, but its peer certificate does not work:";
+      problems = ProblemsOfPeerCertificate(*config);
+    }
     base::FlushLogging();
   }
-  PrintLine("", problems.empty() ? "No problem was found. Other members and the archive were not contacted."
-                                 : "The start would be refused:");
+  PrintLine(
+      "", problems.empty() ? "No problem was found. The cluster and the archive were not checked." : heading);
   for (const std::string& problem : problems) PrintLine("error: ", problem);
   return problems.empty() ? 0 : 1;
 }

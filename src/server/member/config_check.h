@@ -1,4 +1,5 @@
-// kvd --check-config: makes the checks of a start that need no other member, and writes no file.
+// kvd --check-config: makes the checks of a start that need no other member, and writes no file. It also checks
+// the peer certificate, and asks the other members only about one that this member's own settings refuse.
 //
 // Thread-safety: once, in a process that runs no member. Blocks on the disk and on name servers.
 #pragma once

@@ -6,8 +6,10 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "base/directory_lock.h"
 #include "base/file_system.h"
 #include "base/log.h"
@@ -216,6 +218,17 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
 
 namespace {
 
+void ListTlsErrors(const Node& node, const PeerLink& peers, kvdpb::Details& details) {
+  for (const Member& other : node.cluster().View()->Members()) {
+    const std::optional<net::PeerCounters> probe = peers.Counters(other.id);
+    if (!probe || probe->tls_error.empty()) continue;
+    kvdpb::Details::TlsError& listed = *details.add_tls_errors();
+    listed.set_peer(other.id);
+    // It can have the names of a certificate, which may be any bytes.
+    listed.set_error(absl::StrReplaceAll(absl::CHexEscape(probe->tls_error), {{"\\\"", "\""}, {"\\'", "'"}}));
+  }
+}
+
 void ListClockDifferences(const Node& node, const PeerLink& peers, const Problems::Add& add) {
   for (const Member& other : node.cluster().View()->Members()) {
     const std::optional<net::PeerCounters> probe = peers.Counters(other.id);
@@ -305,12 +318,15 @@ absl::Status MemberServer::Impl::AssembleServices(std::unique_ptr<archive::Targe
           .hold_history = [this](bool hold) { node->watch_hub().HoldHistory(hold); }},
       threads.background);
   memory_watch->Start();
-  certificate_watch = std::make_unique<CertificateWatch>(config, credentials, threads.bulk);
+  certificate_watch = std::make_unique<CertificateWatch>(config, credentials, threads.certificates);
   certificate_watch->Start();
   metrics.AddCollector([this](base::MetricSink& sink) { certificate_watch->Collect(sink); });
   node->problems().AddSource([this](const Problems::Add& add) { certificate_watch->List(add); });
   node->problems().AddSource([this](const Problems::Add& add) { ListClockDifferences(*node, *peers, add); });
-  node->problems().SetDetails([this](kvdpb::Details& details) { DescribeSize(details); });
+  node->problems().SetDetails([this](kvdpb::Details& details) {
+    DescribeSize(details);
+    ListTlsErrors(*node, *peers, details);
+  });
   return absl::OkStatus();
 }
 

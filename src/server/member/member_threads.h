@@ -44,6 +44,7 @@ class MemberThreads {
   base::Executor& bulk = Add("bulk");
   base::Executor& scans = Add("scans", kBulkyNice);
   base::Executor& files = Add("files", kBulkyNice);  // snapshot files from and to other members
+  base::Executor& certificates = Add("certificates");
   const base::ExecutorPool lists = AddPool("lists");
   const base::ExecutorPool passwords = AddPool("passwords");
   std::optional<base::ThreadExecutor> audit;    // writes the audit log, if there is one

@@ -212,6 +212,7 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   void HandleWritable(Stream& stream);
   bool HasRoomForWatch() const;
   void Refuse(Stream& stream, std::string_view reason);
+  bool EndIfForbidden(Stream& stream);
   void EndForbidden(Stream& stream);
   void CancelWith(Watcher& watcher, std::string_view reason);
   void EndStream(uint64_t serial, Error error);

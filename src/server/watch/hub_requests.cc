@@ -73,7 +73,9 @@ void WatchHub::Core::RecheckPermissions() {
   if (recheck_posted_.exchange(true)) return;
   Post([](Core& core) {
     core.recheck_posted_.store(false);
-    for (auto& [serial, stream] : core.streams_) {
+    for (auto next = core.streams_.begin(); next != core.streams_.end();) {
+      Stream& stream = (next++)->second;
+      if (stream.options.keeps_stream != nullptr && core.EndIfForbidden(stream)) continue;
       if (stream.options.keeps_permission != nullptr) core.EndForbidden(stream);
     }
   });
@@ -222,6 +224,25 @@ bool WatchHub::Core::HasRoomForWatch() const {
 void WatchHub::Core::Refuse(Stream& stream, std::string_view reason) {
   SendHead(stream, store_.current_revision(),
            {.watch_id = kNoWatch, .created = true, .canceled = true, .cancel_reason = reason});
+}
+
+bool WatchHub::Core::EndIfForbidden(Stream& stream) {
+  if (stream.watchers.empty()) return false;
+  const std::optional<std::string> refusal = stream.options.keeps_stream([&stream] {
+    std::vector<base::KeyInterval> keys;
+    for (const auto& [id, watcher] : stream.watchers) keys.push_back(WatcherIndex::IntervalOf(watcher));
+    return keys;
+  });
+  if (!refusal) return false;
+  // A client resumes at the last revision that it has heard of. That of a quiet watch may be compacted.
+  for (const auto& [id, watcher] : stream.watchers) {
+    if (watcher.state == Watcher::State::kSynced && watcher.progress_from <= revision_ &&
+        std::min(watcher.progress_from, watcher.next_revision) < store_.compact_revision())
+      SendProgress(stream, id);
+  }
+  stream.sink->Finish(absl::StatusCode::kUnavailable, *refusal);
+  RemoveStream(stream.serial);
+  return true;
 }
 
 void WatchHub::Core::EndForbidden(Stream& stream) {

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "base/key_interval.h"
@@ -58,6 +59,10 @@ struct WatchStreamOptions {
   std::function<std::optional<std::string>(const base::KeyInterval&)> permission = nullptr;
   // The same for the watches that the stream has, at WatchHub::RecheckPermissions. The reason ends the watch.
   std::function<std::optional<std::string>(const base::KeyInterval&)> keeps_permission = nullptr;
+  // Called before keeps_permission, with a function that lists the keys of all watches. The reason ends the whole stream
+  // with UNAVAILABLE, after which clients open it again and resume their watches.
+  using Watched = std::function<std::vector<base::KeyInterval>()>;
+  std::function<std::optional<std::string>(const Watched&)> keeps_stream = nullptr;
 };
 
 // The transport's handle to a stream, from WatchHub::Open.

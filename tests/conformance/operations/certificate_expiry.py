@@ -14,18 +14,13 @@ from cryptography.hazmat.primitives import serialization
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import metrics, pki, releases, testing
 from lib.bootstrap import Scratch
+from lib.certificate_files import replace
 from lib.certificate_setups import ca, leaf
 from lib.certificates import TlsCluster
 from lib.cluster import wait_until
 
 METRIC = "kvd_tls_certificate_expiry_timestamp_seconds"
 QUICK = ["--heartbeat-interval=10", "--election-timeout=100"]
-
-
-def replace(path, content):
-    following = path.with_suffix(".next")
-    following.write_bytes(content)
-    following.replace(path)
 
 
 def days_left(member):

@@ -98,6 +98,16 @@ def rotation(kvd, kvctl, kvutl, directory):
     assert (text.count("BEGIN CERTIFICATE"), text.count("BEGIN PRIVATE KEY")) == (3, 2) and first.splitlines()[-3] not in text
     testing.step("each step of a rotation waits for the restart, and keeps a CA that the operator has added")
 
+    with member():
+        assert run(kvctl, own[0], "status").returncode == 0
+        file.write_text(text[:text.rindex("  -----BEGIN CERTIFICATE")])
+        good = pathlib.Path(directory, "good.yaml")
+        good.touch(0o600)
+        good.write_text(text)
+        wait_until("the status names the file", lambda: "could not return from a restart: the cluster file" in
+                   run(kvctl, f"--cluster-file={good}", "status").stdout, 30, 0.5)
+    testing.step("the status reports a file that the next start would refuse")
+
 
 def main():
     kvd, kvctl, kvutl = map(os.path.abspath, services.tools(testing.arguments(__doc__)))

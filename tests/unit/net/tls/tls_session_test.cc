@@ -13,6 +13,7 @@
 #include <sstream>
 
 #include "net/tls/certificate_check.h"
+#include "net/tls/tls_checks.h"
 #include "tls/certificates.h"
 #include "tls/openssl_client.h"
 
@@ -339,6 +340,89 @@ TEST_F(TlsSessionTest, Revocation_DuringHalfARenewal_TakesEffect) {
   ca_.Revoke("crl", {serial});
   EXPECT_THAT(ServerRefusal(*server, *Make(ClientOptions("lost"))), HasSubstr("revoked"));
   EXPECT_THAT(ServerRefusal(*server, *Make(ClientOptions("client"))), IsEmpty());
+}
+
+void CheckConnections(const TlsContext& context, int rounds = 3) {
+  for (int i = 0; i < rounds;) i += CheckOpenConnections(context) ? 0 : 1;
+}
+
+// Whether data still pass from one session to the other.
+bool Passes(TlsSession& from, TlsSession& to) {
+  char byte = 'x';
+  const iovec range{&byte, 1};
+  return from.Write(&range, 1).kind == Kind::kDone && to.Read(&byte, 1).kind == Kind::kDone;
+}
+
+TEST_F(TlsSessionTest, Revocation_OpenConnections_EndInBothDirectionsWithTheirUnreadInput) {
+  const long serial = ca_.Issue("lost");
+  ca_.Revoke("crl", {});
+  TlsOptions options = ClientOptions("server");
+  options.crl_file = dir_.Path("crl");
+  const auto own = Make(options), lost = Make(ClientOptions("lost"));
+  Pair incoming, outgoing, kept;
+  ASSERT_TRUE(incoming.Shake(*own, *lost) && outgoing.Shake(*lost, *own));
+  ASSERT_TRUE(kept.Shake(*own, *Make(ClientOptions("client"))));
+  char byte = 'x';
+  const iovec range{&byte, 1};
+  incoming.client->Write(&range, 1);
+  ca_.Revoke("crl", {serial});
+  CheckConnections(*own);
+  EXPECT_EQ(incoming.server->Read(&byte, 1).kind, Kind::kFailed);
+  EXPECT_FALSE(Passes(*incoming.server, *incoming.client));
+  EXPECT_FALSE(Passes(*outgoing.client, *outgoing.server));
+  EXPECT_TRUE(Passes(*kept.server, *kept.client));
+}
+
+TEST_F(TlsSessionTest, TrustedFile_LacksTheCaForOneRound_EndsNoConnection) {
+  const auto server = Make(ClientOptions("server"));
+  Pair pair;
+  ASSERT_TRUE(pair.Shake(*server, *Make(ClientOptions("client"))));
+  const std::string own = ReadText(ca_.file()), other = ReadText(other_ca_.file());
+  for (const std::string& text : {other, other + own, other, own}) {
+    dir_.Write("ca.pem", text);
+    CheckConnections(*server, 1);
+    EXPECT_FALSE(pair.server->is_ending());
+  }
+  EXPECT_TRUE(Passes(*pair.server, *pair.client));
+}
+
+TEST_F(TlsSessionTest, TrustedFile_HasAlwaysHadADamagedBlock_DroppedCaEndsTheConnection) {
+  const std::string other = ReadText(other_ca_.file()), damaged = other.substr(0, 200) + "\n";
+  dir_.Write("ca.pem", damaged + ReadText(ca_.file()));
+  const auto server = Make(ClientOptions("server"));
+  Pair pair;
+  ASSERT_TRUE(pair.Shake(*server, *Make(ClientOptions("client"))));
+  dir_.Write("ca.pem", damaged + other);
+  CheckConnections(*server);
+  EXPECT_FALSE(Passes(*pair.server, *pair.client));
+}
+
+TEST_F(TlsSessionTest, SystemCas_CannotBeRead_EndNoConnection) {
+  const CertificateDir empty;
+  setenv("SSL_CERT_DIR", empty.Path("").c_str(), 1);
+  setenv("SSL_CERT_FILE", ca_.file().c_str(), 1);
+  const auto client = Make({});
+  Pair pair;
+  EXPECT_TRUE(pair.Shake(*Make(ServerOptions()), *client));
+  unlink(ca_.file().c_str());
+  CheckConnections(*client);
+  EXPECT_TRUE(Passes(*pair.server, *pair.client));
+  dir_.Write("ca.pem", ReadText(other_ca_.file()));
+  CheckConnections(*client);
+  EXPECT_FALSE(Passes(*pair.server, *pair.client));
+  unsetenv("SSL_CERT_DIR");
+  unsetenv("SSL_CERT_FILE");
+}
+
+TEST_F(TlsSessionTest, ClosedConnection_AnotherSocketHasItsNumber_IsLeftAlone) {
+  const auto server = Make(ClientOptions("server"));
+  Pair closed, next;
+  ASSERT_TRUE(closed.Shake(*server, *Make(ClientOptions("client"))));
+  closed.server->Close();
+  ASSERT_EQ(dup2(next.fds[0], closed.fds[0]), closed.fds[0]);
+  dir_.Write("ca.pem", ReadText(other_ca_.file()));
+  CheckConnections(*server);
+  EXPECT_EQ(send(next.fds[0], "x", 1, MSG_NOSIGNAL), 1);
 }
 
 TEST_F(TlsSessionTest, SystemCas_NewFileInTheDirectory_NeedsNoRestart) {

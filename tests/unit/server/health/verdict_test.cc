@@ -137,6 +137,25 @@ TEST(ClusterReport, VoterThatCouldNotKeepTheClusterGoing_IsNoSpare) {
   }
 }
 
+TEST(ClusterReport, NewTlsConnectionIsRefused_TheAdviceHasTheError) {
+  ClusterFacts facts = ThreeWithDetails();
+  kvdpb::Details::TlsError& refusal = *facts.reports[1].mutable_details()->add_tls_errors();
+  refusal.set_peer(3);
+  refusal.set_error("unknown CA");
+  for (const std::string code : {"peerTlsFails", "peerUnreachable"}) {
+    const ClusterReport report = Judge(facts);
+    EXPECT_EQ(report.state, State::kNeedsAttention);
+    ASSERT_THAT(report.problems, SizeIs(1));
+    EXPECT_EQ(report.problems[0].code, code);
+    EXPECT_THAT(report.problems[0].next, HasSubstr("unknown CA"));
+    facts.members[0].unreached = {3};
+  }
+  // A proxy in front of a member that is down breaks connections off too.
+  Silence(facts.members[2]);
+  ASSERT_THAT(Judge(facts).problems, SizeIs(1));
+  EXPECT_EQ(Judge(facts).problems[0].code, "memberUnreachable");
+}
+
 TEST(ClusterReport, OneOfFiveIsUnreached_OneSpareIsLeft) {
   ClusterFacts facts{{Member(1), Member(2), Member(3), Member(4), Member(5)}, {}, ""};
   for (size_t i = 0; i < 4; ++i) facts.members[i].unreached = {5};
