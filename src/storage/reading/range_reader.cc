@@ -230,29 +230,25 @@ CollectedSource::CollectedSource(const RangeQuery& query) : query_(query) {
                                                   &below);
     return;
   }
-  // As in etcd: without an order and without filters, only the first limit + 1 keys are sorted.
-  const bool cut_before_sort = args.sort_order == SortOrder::kNone && !HasFilters(args);
-  const size_t wanted = cut_before_sort && args.limit > 0 ? limit + 1 : kAll;
   // The owner of a lock is the first of a few or of a million keys. So only the keys that the response may
   // have are copied. They form a heap with the last one at the front.
-  const bool keeps_limit = args.limit > 0 && !cut_before_sort && SortsByNumber(args);
+  const bool keeps_limit = args.limit > 0 && SortsByNumber(args);
   const auto number = [target = args.sort_target](const KeyVersion& v) { return SortNumber(target, v); };
   const auto before = OrderBy(args, [&](const Key& key) { return number(key.version); });
-  size_t seen = 0, passed = 0;
+  size_t passed = 0;
   query.store.index().ForEachLive(query.view, query.interval,
                                   [&](std::string_view key, const KeyVersion& version) {
-                                    ++seen;
-                                    if (!Passes(args, version)) return seen < wanted;
+                                    if (!Passes(args, version)) return true;
                                     if (++passed > limit && keeps_limit) {
                                       // Keys come in order, so of two with equal numbers the present one is the first.
                                       if (!IsBefore(args, number(version), number(keys_.front().version)))
-                                        return seen < wanted;
+                                        return true;
                                       std::pop_heap(keys_.begin(), keys_.end(), before);
                                       keys_.pop_back();
                                     }
                                     keys_.push_back({std::string(key), version, {}});
                                     if (keeps_limit) std::push_heap(keys_.begin(), keys_.end(), before);
-                                    return seen < wanted;
+                                    return true;
                                   });
   more_ = passed > limit;
   Sort(std::min(limit, keys_.size()));

@@ -59,6 +59,9 @@ TEST(GetWords, WrongWords) {
   EXPECT_EQ(BuildGet({"a", "b", "--prefix"}, &request).code, kExitBadArgs);
   EXPECT_EQ(BuildGet({"a", "--prefix", "--from-key"}, &request).code, kExitBadArgs);
   EXPECT_EQ(BuildGet({"a", "--keys-only", "--count-only"}, &request).code, kExitBadArgs);
+  request.Clear();
+  ASSERT_TRUE(BuildGet({"a", "--sort-by=create", "--limit=1"}, &request).ok());
+  EXPECT_EQ(request.sort_order(), RangeRequest::ASCEND) << "etcd would sort only the first two keys";
   EXPECT_EQ(BuildGet({"a", "--order=up"}, &request).message, "bad sort order up");
   EXPECT_EQ(BuildGet({"a", "--sort-by=size"}, &request).message, "bad sort target size");
   EXPECT_EQ(BuildGet({"a", "--consistency=x"}, &request).message, "unknown consistency flag \"x\"");

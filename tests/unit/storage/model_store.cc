@@ -198,12 +198,7 @@ void ModelStore::RangeIn(const State& state, const pb::RangeRequest& r, pb::Rang
   }
   out->set_count(static_cast<int64_t>(kvs.size()));
   if (r.count_only()) return;
-  bool filtered =
-      r.min_mod_revision() || r.max_mod_revision() || r.min_create_revision() || r.max_create_revision();
   auto limit = static_cast<size_t>(r.limit());
-  if (!filtered && r.sort_order() == pb::RangeRequest::NONE && limit > 0 && kvs.size() > limit + 1) {
-    kvs.resize(limit + 1);
-  }
   std::erase_if(kvs, [&r](const auto& kv) {
     return (r.max_mod_revision() && kv.mod_revision() > r.max_mod_revision()) ||
            (r.min_mod_revision() && kv.mod_revision() < r.min_mod_revision()) ||

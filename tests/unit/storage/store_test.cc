@@ -226,7 +226,6 @@ TEST_P(StoreTest, Range_SortsFiltersAndLimitsAsEtcd) {
                    .sort_order = SortOrder::kAscend,
                    .sort_target = SortTarget::kMod}),
             "b=1@3/3/1 #3+");
-  // Without an order, only the first limit + 1 keys are sorted.
   EXPECT_EQ(Range({.key = "a", .range_end = "z", .limit = 1, .sort_target = SortTarget::kVersion}),
             "b=1@3/3/1 #3+");
   EXPECT_EQ(Range({.key = "a",
@@ -250,6 +249,15 @@ uint64_t PeakMemory() {
 void ResetPeakMemory() {
   malloc_trim(0);
   std::ofstream("/proc/self/clear_refs") << "5";
+}
+
+TEST_P(StoreTest, SortTargetWithoutAnOrder_WithALimit_CutsTheSortedList) {
+  Put("d", "1");
+  for (const char* key : {"c", "b", "a", "c", "b", "a"}) Put(key, "2");
+  for (const SortTarget target :
+       {SortTarget::kCreate, SortTarget::kMod, SortTarget::kVersion, SortTarget::kValue})
+    EXPECT_EQ(Range({.key = "a", .range_end = "z", .limit = 1, .sort_target = target}), "d=1@2/2/1 #4+");
+  EXPECT_EQ(Range({.key = "a", .range_end = "z", .limit = 1}), "a=2@5/8/2 #4+");
 }
 
 TEST_P(StoreTest, SortedByValue_WithALimit_KeepsFewRecordsInMemory) {

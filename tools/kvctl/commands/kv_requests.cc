@@ -157,6 +157,9 @@ Exit GetWords::Build(const std::vector<std::string>& args, RangeRequest* request
   if (request->sort_order() == RangeRequest::ASCEND && request->sort_target() == RangeRequest::KEY) {
     request->set_sort_order(RangeRequest::NONE);
   }
+  // Without an order, a member of etcd applies the limit before it sorts.
+  if (request->sort_order() == RangeRequest::NONE && request->sort_target() != RangeRequest::KEY)
+    request->set_sort_order(RangeRequest::ASCEND);
   return Success();
 }
 

@@ -1,7 +1,7 @@
 // Runs random programs on two servers. All answers, errors, events and HashKV must be equal, except for the
 // differences in rules.cc. Reduces a program with another difference to a short one and prints it.
 //
-//   conformance_diff LEFT RIGHT OPERATIONS SEED       exit code 0: equal; 1: not
+//   conformance_diff ETCD KVD OPERATIONS SEED       exit code 0: equal; 1: not
 
 #include <cstdio>
 #include <cstdlib>
@@ -45,7 +45,7 @@ int Main(const char* left, const char* right, uint64_t operations, uint64_t seed
 
 int main(int argc, char** argv) {
   if (argc != 5) {
-    std::fprintf(stderr, "usage: conformance_diff LEFT RIGHT OPERATIONS SEED\n");
+    std::fprintf(stderr, "usage: conformance_diff ETCD KVD OPERATIONS SEED\n");
     return 2;
   }
   return kvd::diff::Main(argv[1], argv[2], std::strtoull(argv[3], nullptr, 10),

@@ -51,6 +51,8 @@ constexpr Row kTable[] = {
     {Known::kChosenLease, "the ID of a lease that the server chooses", "it is random"},
     {Known::kLeaseOrder, "the order of leases on a follower",
      "they come by expiry, which only a leader knows"},
+    {Known::kLimitAfterSort, "a limit with a sort target and without an order",
+     "etcd sorts only the first limit + 1 keys; kvd sorts all, so etcd is asked for the ascending order"},
 };
 static_assert(std::size(kTable) == static_cast<size_t>(Known::kCount));
 
@@ -109,6 +111,28 @@ void Rules::PrintUses() const {
     std::printf("  %8llu x %s (%s)\n", static_cast<unsigned long long>(uses_[static_cast<size_t>(row.rule)]),
                 row.what, row.reason);
   }
+}
+
+void Rules::AddOrder(RangeRequest* request) {
+  if (Apply(Known::kLimitAfterSort, request->limit() > 0 && request->sort_order() == RangeRequest::NONE &&
+                                        request->sort_target() != RangeRequest::KEY)) {
+    request->set_sort_order(RangeRequest::ASCEND);
+  }
+}
+
+void Rules::AddOrder(TxnRequest* request) {
+  for (auto* branch : {request->mutable_success(), request->mutable_failure()}) {
+    for (etcdserverpb::RequestOp& op : *branch) {
+      if (op.has_request_range()) AddOrder(op.mutable_request_range());
+      if (op.has_request_txn()) AddOrder(op.mutable_request_txn());
+    }
+  }
+}
+
+Step Rules::ForEtcd(Step step) {
+  if (auto* range = std::get_if<RangeRequest>(&step)) AddOrder(range);
+  if (auto* txn = std::get_if<TxnRequest>(&step)) AddOrder(txn);
+  return step;
 }
 
 void Rules::Range(const RangeRequest& request, RangeResponse* response) {

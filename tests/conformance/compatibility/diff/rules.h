@@ -28,6 +28,7 @@ enum class Known {
   kRemainingTtl,
   kChosenLease,
   kLeaseOrder,
+  kLimitAfterSort,
   kCount,
 };
 
@@ -35,11 +36,15 @@ class Rules {
  public:
   // True if the rule applies here; counts it.
   bool Apply(Known rule, bool applies);
+  // The request to which etcd gives the response that kvd gives to `step`.
+  Step ForEtcd(Step step);
   // Normalises a response, so that both sides must be equal.
   void Canonicalise(const Step& step, Outcome* outcome);
   void PrintUses() const;
 
  private:
+  void AddOrder(etcdserverpb::RangeRequest* request);
+  void AddOrder(etcdserverpb::TxnRequest* request);
   void Range(const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse* response);
   void Txn(const etcdserverpb::TxnRequest& request, etcdserverpb::TxnResponse* response);
 

@@ -198,8 +198,7 @@ Runner::Maybe Runner::RunStep(const Step& step) {
 }
 
 Runner::Maybe Runner::OnEach(const Step& step) {
-  Outcome outcomes[2];
-  for (int i = 0; i < 2; ++i) outcomes[i] = sides_[i].Call(step);
+  Outcome outcomes[2] = {sides_[0].Call(rules_.ForEtcd(step)), sides_[1].Call(step)};
   ++calls_;
   if (!outcomes[1].status.ok()) ++errors_;
   for (Outcome& outcome : outcomes) Learn(step, outcome);
