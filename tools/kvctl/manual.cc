@@ -9,7 +9,7 @@ constexpr char kTxnDetails[] =
 
   1. comparisons, one in each line
   2. the requests that run if all comparisons hold
-  3. the requests that run otherwise
+  3. the requests that run otherwise; without a comparison, there must be none
 
 A comparison is `TARGET("KEY") OPERATOR "VALUE"`. The operator is `=`, `!=`, `<` or `>`. Numbers need quotes too.
 
@@ -159,25 +159,30 @@ Manual::Group MemberPages() {
 }
 
 Manual::Group BackupPages() {
-  return {"Backups and migration",
-          {
-              {"snapshot save",
-               "kvctl snapshot save backup.db\n"
-               "kvctl snapshot save - | gzip > backup.db.gz\n"
-               "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 snapshot save backup.db "
-               "--require-quorum",
-               "Of several endpoints it takes one that confirms with a quorum that its data are current. If "
-               "none\n"
-               "does, it takes the one with the newest data, warns, and replaces no newer backup.\n"
-               "FILE may be a link, a pipe, or - for stdout. `kvutl snapshot restore` restores the backup."},
-              {"snapshot status", "kvctl snapshot status backup.db -w table"},
-              {"backup list", "kvctl backup list --from file:///mnt/backup/kvd"},
-              {"make-mirror", "kvctl make-mirror 10.1.0.1:2379 --prefix config/"},
-              {"migrate", "kvctl migrate --dry-run\nkvctl migrate\nkvctl migrate --to etcd"},
-              {"downgrade validate", "kvctl downgrade validate 3.6"},
-              {"downgrade enable", "kvctl downgrade enable 3.6"},
-              {"downgrade cancel", "kvctl downgrade cancel"},
-          }};
+  return {
+      "Backups and migration",
+      {
+          {"snapshot save",
+           "kvctl snapshot save backup.db\n"
+           "kvctl snapshot save - | gzip > backup.db.gz\n"
+           "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 snapshot save backup.db "
+           "--require-quorum",
+           "Of several endpoints it takes one that confirms with a quorum that its data are current. If "
+           "none\n"
+           "does, it takes the one with the newest data, warns, and replaces no newer backup.\n"
+           "FILE may be a link, a pipe, or - for stdout. `kvutl snapshot restore` restores the backup."},
+          {"snapshot status", "kvctl snapshot status backup.db -w table"},
+          {"backup list", "kvctl backup list --from file:///mnt/backup/kvd"},
+          {"make-mirror",
+           "kvctl make-mirror 10.1.0.1:2379 --prefix config/\n"
+           "kvctl make-mirror 10.1.0.1:2379 --prefix config/ --prune",
+           "It fails if the destination has keys with the prefix that the source lacks, such as those that "
+           "were deleted while no mirror ran. --prune deletes them, and --keep-extra keeps them."},
+          {"migrate", "kvctl migrate --dry-run\nkvctl migrate\nkvctl migrate --to etcd"},
+          {"downgrade validate", "kvctl downgrade validate 3.6"},
+          {"downgrade enable", "kvctl downgrade enable 3.6"},
+          {"downgrade cancel", "kvctl downgrade cancel"},
+      }};
 }
 
 Manual::Group SpacePages() {
@@ -205,7 +210,9 @@ Manual::Group UserPages() {
               {"auth can", "kvctl auth can alice put app/config\nkvctl auth can alice get app/ --prefix",
                "The exit code is 0 for yes and 7 for no."},
               {"user add", "kvctl user add alice\nkvctl user add alice --interactive=false < password.txt",
-               "With `--interactive=false` the password is the first line of stdin, and must be one word."},
+               "With `--interactive=false` the password is the first line of stdin, and must be one word. "
+               "A colon in the name begins the password, unless `--new-user-password` or `--no-password` is "
+               "given."},
               {"user passwd", "kvctl user passwd alice"},
               {"user grant-role", "kvctl user grant-role alice app"},
               {"user revoke-role", "kvctl user revoke-role alice app"},

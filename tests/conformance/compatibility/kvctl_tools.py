@@ -81,6 +81,74 @@ def mirroring(kvctl, source, endpoints, *flags):
             process.kill()
 
 
+def restarted_mirror(kvctl, implementation):
+    with Cluster(implementation, 1) as source, Cluster(implementation, 1, ["--bcrypt-cost=4"]) as target:
+        renaming = ["--prefix=from/", "--dest-prefix=to/"]
+
+        def copies(marker, *flags, login=()):
+            source.kvctl("put", f"from/{marker}", "v")
+            with mirroring(kvctl, source, target.endpoints, *renaming, *flags):
+                wait_until(f"the copy of {marker}", lambda: target.kvctl(*login, "get", f"to/{marker}").stdout, 30)
+
+        def refusal(*flags, code=1, destination=target):
+            with mirroring(kvctl, source, destination.endpoints, *flags) as process:
+                assert process.wait(30) == code, process.stderr.read()
+                return process.stderr.read()
+
+        for first in range(0, 1200, 100):  # more than a page
+            Keys(source.members[0]).put_all({f"from/{number:04}": "v" for number in range(first, first + 100)})
+        target.kvctl("put", "to0", "beside the prefix")
+        copies("x-first")
+        copies("x-restarted")
+        for deleted in (["from/0000"], ["from/0995", "from/1010"], ["from/x-restarted"]):
+            source.kvctl("del", *deleted)
+        source.kvctl("put", "from/new", "v")
+        before = keys(target, "to/")
+        said = refusal(*renaming)
+        assert '"to/0000"' in said and '"to/1000"' in said and "and 7 more" in said and "--prune" in said, said
+        assert keys(target, "to/") == before
+        copies("x-kept", "--keep-extra")
+        assert before.keys() < keys(target, "to/").keys()
+        copies("x-pruned", "--prune")
+        assert keys(target, "to/") == keys(source, "from/") and target.kvctl("get", "to0").stdout
+
+        assert "contains --prefix" in refusal("--prefix=from/", "--no-dest-prefix", "--prune", code=128, destination=source)
+        assert keys(target, "to/") == keys(source, "from/")
+
+        target.kvctl("user", "add", "writer:word")
+        target.kvctl("role", "add", "writer")
+        target.kvctl("role", "grant-permission", "writer", "write", "to/", "--prefix")
+        target.kvctl("user", "grant-role", "writer", "writer")
+        target.kvctl("--user=root:word", "auth", "enable", "--create-root")
+        assert "--keep-extra" in refusal(*renaming, "--dest-user=writer:word")
+        copies("x-blind", "--dest-user=writer:word", "--keep-extra", login=["--user=root:word"])
+    testing.step("a restarted make-mirror names the keys that the source lacks, and deletes or keeps them on demand")
+
+
+def failing_watch_commands(kvctl, cluster):
+    small = json.loads(run(kvctl, cluster, "put", "watched/small", "v", "-w", "json"))["header"]["revision"]
+    cluster.etcdctl("put", "watched/large", stdin="x" * 200_000)
+    for key, command, cause in (("large", ["true"], "argument list too long"), ("small", ["no-such-program"], "not found in $PATH"),
+                                ("small", ["/dev/null"], "permission denied"), ("small", ["sh", "-c", "exit 127"], "exit status 127"),
+                                ("small", ["sh", "-c", "kill -9 $$"], "killed by signal 9")):
+        result = subprocess.run([kvctl, "--endpoints", cluster.endpoints, "watch", f"watched/{key}", f"--rev={small}", "--", *command],
+                                capture_output=True, text=True, timeout=60, env=clean_environment())
+        assert result.returncode == 1 and cause in result.stderr, (command, result.stderr)
+    testing.step("watch says why its command has failed")
+
+
+def password_after_a_colon(kvctl, cluster):
+    def add(script):
+        return subprocess.run(["sh", "-c", script, "sh", kvctl, "--endpoints", cluster.endpoints, "user", "add", "--interactive=false"],
+                              capture_output=True, text=True, timeout=60, env=clean_environment())
+
+    assert "two passwords" in add('(sleep 0.2; echo secret) | "$@" system:node').stderr
+    assert add('"$@" plain:word < /dev/null').stdout == "User plain created\n"
+    assert add('echo word | "$@" asked:word --user root').stdout.endswith("User asked created\n")
+    assert run(kvctl, cluster, "user", "list").split() == ["asked", "plain"]
+    testing.step("user add takes NAME:PASSWORD only if stdin has no password")
+
+
 def mirror_onto_itself(kvctl, implementation):
     with Cluster(implementation, size=1) as cluster, Cluster(implementation, size=1) as twin:
         cluster.etcdctl("put", "a/k", "1")
@@ -313,12 +381,15 @@ def main():
     with Cluster(args.implementation, size=3) as cluster:
         old_commands(kvctl, cluster)
         member_that_starts(kvctl, args.implementation)
+        failing_watch_commands(kvctl, cluster)
+        password_after_a_colon(kvctl, cluster)
         top(kvctl, cluster)
         usage(kvctl, cluster)
         limits(kvctl, cluster)
         with tempfile.TemporaryDirectory() as directory:
             support_bundle(kvctl, cluster, directory)
         mirror(kvctl, cluster)
+        restarted_mirror(kvctl, cluster.implementation)
         mirror_onto_itself(kvctl, cluster.implementation)
         mirror_of_protected_keys(kvctl, cluster.implementation)
         mirror_with_unknown_outcome(kvctl, cluster)

@@ -201,13 +201,18 @@ TEST(CommandLine, InputWithoutEffect_IsRefusedBeforeAnythingIsSent) {
       {{"txn"}, "\nput k v\n", "ends in the success requests"},
       {{"txn"}, "\n\nput k 12", "may be cut off"},
       {{"txn"}, "\n\nput k\nput l v\n", "put command needs"},
+      {{"txn"}, "\n\nput k v\n", "can never run"},
+      {{"txn", "-i"}, "\nput k v\n\nget k\n\n", "can never run"},
       {{"user", "add", "a", "--interactive=false"}, "b c\n", "one word"},
+      {{"user", "add", "system:node", "--interactive=false"}, "b\n", "two passwords"},
       {{"user", "add", "a", "--no-password", "--new-user-password=b"}, "", "has no effect"},
       {{"role", "grant-permission", "r", "read", "", "z"}, "", "END has no effect"},
       {{"watch", "-i", "k"}, "", "takes no arguments"},
       {{"watch", "-i", "--prefix"}, "", "--prefix has no effect"},
       {{"elect", "-l", "e", "--ttl=5"}, "", "--ttl has no effect"},
       {{"make-mirror", "127.0.0.1:1", "--dest-password=b"}, "", "without --dest-user"},
+      {{"make-mirror", "127.0.0.1:1", "--prune", "--keep-extra"}, "", "with --prune"},
+      {{"make-mirror", "127.0.0.1:1", "--prune", "--rev=5"}, "", "with --rev"},
       {{"del", "k", "--user=a:b", "--auth-jwt-token=t"}, "", "--user has no effect"},
       {{"del", "k", "--user=a"}, "\n", "the password is empty"}};
   for (const auto& [args, input, cause] : cases) {
@@ -223,7 +228,8 @@ TEST(CommandLine, WholeInput_IsSent) {
       {{"put", "k", "hello world"}, ""},
       {{"txn"}, "val(\"k\") = \"1\" \r\n\r\nput k \"a b\" --prev-kv\n\n\n\n"},
       {{"txn"}, "\nput k v\n\n"},
-      {{"txn", "-i"}, "\n\nput k v\n  "},
+      {{"txn", "-i"}, "val(\"k\") = \"1\"\n\n\nput k v\n  "},
+      {{"user", "add", "a:b", "--interactive=false"}, "\n"},
       {{"user", "add", "a", "--interactive=false"}, "b\r\n"}};
   for (const auto& [args, input] : cases)
     EXPECT_THAT(RunUnconnected(args, input).err, StartsWith("Error: context deadline exceeded")) << input;

@@ -1,6 +1,7 @@
 // make-mirror: copies keys to another cluster, and then every change of them.
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <string_view>
 #include <thread>
 #include <utility>
@@ -13,6 +14,7 @@
 #include "commands/lasting_command.h"
 #include "connection_options.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "go_format.h"
 #include "password_prompt.h"
 
 namespace kvd::ctl {
@@ -23,6 +25,7 @@ using etcdserverpb::RangeResponse;
 using etcdserverpb::WatchResponse;
 
 constexpr int64_t kPageKeys = 1000;
+constexpr int64_t kNamedKeys = 10;             // in a message
 constexpr size_t kTxnBytes = size_t{1} << 20;  // members take requests of up to 1.5 MiB by default
 constexpr base::Nanos kReportEvery = std::chrono::seconds(30);
 constexpr int64_t kProbeLeaseSeconds = 60;
@@ -124,6 +127,50 @@ class Destination {
   bool has_waited_ = false;
 };
 
+RangeRequest ListOf(const std::string& prefix) {
+  RangeRequest request;
+  request.set_key(prefix.empty() ? std::string(1, '\0') : prefix);
+  request.set_range_end(base::PrefixRangeEnd(prefix));
+  return request;
+}
+
+RangeRequest CountOf(const std::string& prefix) {
+  RangeRequest request = ListOf(prefix);
+  request.set_count_only(true);
+  return request;
+}
+
+// Walks over the keys of a range in their order, a page at a time.
+class KeyWalk {
+ public:
+  using Read = std::function<Status(const RangeRequest&, RangeResponse*)>;
+
+  // Reads nothing yet.
+  KeyWalk(Read read, RangeRequest request) : read_(std::move(read)), request_(std::move(request)) {
+    request_.set_limit(kPageKeys);
+    page_.set_more(true);
+  }
+
+  // Null at the end, and after an error. Valid until the next call.
+  const mvccpb::KeyValue* Next() {
+    if (next_ == page_.kvs_size() && page_.more()) {
+      if (next_ > 0) request_.set_key(page_.kvs(next_ - 1).key() + '\0');
+      next_ = 0;
+      page_.Clear();
+      status_ = read_(request_, &page_);
+    }
+    return status_.ok() && next_ < page_.kvs_size() ? &page_.kvs(next_++) : nullptr;
+  }
+  const Status& status() const { return status_; }
+
+ private:
+  const Read read_;
+  RangeRequest request_;
+  RangeResponse page_;
+  int next_ = 0;
+  Status status_;
+};
+
 // Cluster IDs alone do not tell: a restored copy has the ID of its original, and equal settings give equal IDs. So
 // the source must also know a lease that the destination has just granted. A call that is refused counts as "no".
 Result<bool> AreOneCluster(LastingCommand& source, Destination& destination) {
@@ -186,6 +233,8 @@ class MirrorCommand final : public Command {
     flags.Uint64("max-txn-ops", &max_txn_ops_, "changes in one transaction at the destination");
     flags.String("dest-prefix", &dest_prefix_, "prefix that replaces --prefix at the destination");
     flags.Bool("no-dest-prefix", &no_dest_prefix_, "remove --prefix from the keys at the destination");
+    flags.Bool("prune", &prune_, "at the start, delete the keys at the destination that the source lacks");
+    flags.Bool("keep-extra", &keep_extra_, "keep those keys, and do not read the destination");
     flags.String("dest-cert", &dest_.cert, "certificate of the client for the destination");
     flags.String("dest-key", &dest_.key, "key of that certificate");
     flags.String("dest-cacert", &dest_.cacert, "CAs that may sign the destination's certificate");
@@ -204,10 +253,7 @@ class MirrorCommand final : public Command {
                   "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     }
     if (max_txn_ops_ == 0) return Fail(kExitBadArgs, "--max-txn-ops must be at least 1");
-    if (dest_.user.empty()) {
-      if (Exit wrong = session.output().RefuseFlags({"dest-password"}, "without --dest-user"); !wrong.ok())
-        return wrong;
-    }
+    if (Exit wrong = RefuseIdleFlags(session.output()); !wrong.ok()) return wrong;
     if (dest_prefix_.empty() && !no_dest_prefix_) dest_prefix_ = prefix_;
     CompleteDestination(session, args[0]);
     const absl::StatusOr<std::unique_ptr<Client>> client = Client::Create(dest_);
@@ -230,16 +276,26 @@ class MirrorCommand final : public Command {
     if (!dest_public_) {
       if (Exit refused = RefuseToPublish(session, source, destination); !refused.ok()) return refused;
     }
-    int64_t next = revision_;
-    if (next <= 1) {
-      if (Status status = CopyAll(source, destination, &next); !status.ok()) {
-        return FailedCall(status);
-      }
-    }
-    return FailedCall(Follow(session, source, destination, next));
+    if (revision_ > 1) return FailedCall(Follow(session, source, destination, revision_));
+    RangeResponse now;
+    if (Status status = source.Transfer(CountOf(prefix_), &now); !status.ok()) return FailedCall(status);
+    const int64_t revision = now.header().revision();
+    Exit settled = prune_ ? RefuseToPruneSource(destination, now.header().cluster_id()) : Success();
+    if (settled.ok() && !keep_extra_) settled = SettleExtraKeys(session, source, destination, revision);
+    if (!settled.ok()) return settled;
+    if (Status status = CopyAll(source, destination, revision); !status.ok()) return FailedCall(status);
+    return FailedCall(Follow(session, source, destination, revision + 1));
   }
 
  private:
+  Exit RefuseIdleFlags(const CommandOutput& output) const {
+    Exit wrong = Success();
+    if (dest_.user.empty()) wrong = output.RefuseFlags({"dest-password"}, "without --dest-user");
+    if (wrong.ok() && prune_) wrong = output.RefuseFlags({"keep-extra"}, "with --prune");
+    if (wrong.ok() && revision_ > 1) wrong = output.RefuseFlags({"prune", "keep-extra"}, "with --rev");
+    return wrong;
+  }
+
   void CompleteDestination(Session& session, const std::string& endpoint) {
     const GlobalOptions& from = session.options();
     dest_.endpoints = {endpoint};
@@ -288,26 +344,81 @@ class MirrorCommand final : public Command {
     return base::StrCat(dest_prefix_, std::string_view(key).substr(prefix_.size()));
   }
 
-  // Copies the keys as they are at one revision. *next becomes the revision after it.
-  Status CopyAll(LastingCommand& source, Destination& destination, int64_t* next) const {
-    RangeRequest request;
-    request.set_key(prefix_.empty() ? std::string(1, '\0') : prefix_);
-    request.set_range_end(base::PrefixRangeEnd(prefix_));
-    request.set_limit(kPageKeys);
-    while (true) {
-      RangeResponse page;
-      if (Status status = source.Transfer(request, &page); !status.ok()) {
-        return status;
-      }
-      if (request.revision() == 0) request.set_revision(page.header().revision());
-      for (const mvccpb::KeyValue& kv : page.kvs()) {
-        if (Status status = destination.Put(Renamed(kv.key()), kv.value()); !status.ok()) return status;
-      }
-      if (!page.more()) break;
-      request.set_key(page.kvs(page.kvs_size() - 1).key() + '\0');
+  // Whether --prune would delete the originals. Equal cluster IDs alone do not tell, and AreOneCluster may miss it.
+  Exit RefuseToPruneSource(Destination& destination, uint64_t source_id) const {
+    if (prefix_ == dest_prefix_ || !prefix_.starts_with(dest_prefix_)) return Success();
+    RangeResponse found;
+    if (Status status = destination.Call(CountOf(prefix_), &found, Retry::kRead); !status.ok())
+      return FailedCall(status);
+    if (found.header().cluster_id() != source_id || found.count() == 0) return Success();
+    return Fail(
+        kExitBadArgs,
+        "the destination seems to be the source cluster, and its prefix contains --prefix, so --prune "
+        "would delete the originals; choose another --dest-prefix");
+  }
+
+  KeyWalk WalkSource(LastingCommand& source, int64_t revision, bool keys_only) const {
+    RangeRequest request = ListOf(prefix_);
+    request.set_revision(revision);
+    request.set_keys_only(keys_only);
+    return {[&source](const RangeRequest& page, RangeResponse* keys) { return source.Transfer(page, keys); },
+            std::move(request)};
+  }
+
+  // Calls `take` for each key of the destination that the source lacks at `revision`.
+  Exit ForEachExtraKey(LastingCommand& source, Destination& destination, int64_t revision,
+                       const std::function<Status(const std::string&)>& take) const {
+    RangeRequest keys_only = ListOf(dest_prefix_);
+    keys_only.set_keys_only(true);
+    KeyWalk copies([&destination](const RangeRequest& page,
+                                  RangeResponse* keys) { return destination.Call(page, keys, Retry::kRead); },
+                   keys_only);
+    KeyWalk originals = WalkSource(source, revision, /*keys_only=*/true);
+    const mvccpb::KeyValue* copy = copies.Next();
+    const mvccpb::KeyValue* original = copy == nullptr ? nullptr : originals.Next();
+    for (; copy != nullptr; copy = copies.Next()) {
+      while (original != nullptr && Renamed(original->key()) < copy->key()) original = originals.Next();
+      if (!originals.status().ok()) return FailedCall(originals.status());
+      if (original != nullptr && Renamed(original->key()) == copy->key()) continue;
+      if (Status taken = take(copy->key()); !taken.ok()) return FailedCall(taken);
     }
-    *next = request.revision() + 1;
-    return destination.Commit();
+    if (copies.status().ok()) return Success();
+    Exit failed = FailedCall(copies.status());
+    failed.message +=
+        "\nThe keys of the destination cannot be listed. --keep-extra copies without that check.";
+    return failed;
+  }
+
+  // Keys that were deleted while no mirror ran look the same as keys that others have written at the destination. So only
+  // the user can decide.
+  Exit SettleExtraKeys(Session& session, LastingCommand& source, Destination& destination,
+                       int64_t revision) const {
+    int64_t count = 0;
+    std::string names;
+    Exit exit = ForEachExtraKey(source, destination, revision, [&](const std::string& key) {
+      if (++count <= kNamedKeys) base::StrAppend(&names, "\n  ", Quote(key));
+      return prune_ ? destination.Delete(key) : Status();
+    });
+    if (!exit.ok() || count == 0) return exit;
+    if (count > kNamedKeys) base::StrAppend(&names, "\n  and ", count - kNamedKeys, " more");
+    if (!prune_) {
+      return Fail(
+          kExitError,
+          base::StrCat("the destination has keys that the source lacks, so nothing was copied:", names,
+                       "\nThey may have been deleted while no mirror ran. --prune deletes them, and "
+                       "--keep-extra keeps them."));
+    }
+    if (Status status = destination.Commit(); !status.ok()) return FailedCall(status);
+    session.err() << "deleted the keys of the destination that the source lacks:" << names << "\n";
+    return Success();
+  }
+
+  Status CopyAll(LastingCommand& source, Destination& destination, int64_t revision) const {
+    KeyWalk originals = WalkSource(source, revision, /*keys_only=*/false);
+    while (const mvccpb::KeyValue* kv = originals.Next()) {
+      if (Status status = destination.Put(Renamed(kv->key()), kv->value()); !status.ok()) return status;
+    }
+    return originals.status().ok() ? destination.Commit() : originals.status();
   }
 
   // Returns why it cannot go on.
@@ -345,6 +456,8 @@ class MirrorCommand final : public Command {
   std::string dest_prefix_;
   bool no_dest_prefix_ = false;
   bool dest_public_ = false;
+  bool prune_ = false;
+  bool keep_extra_ = false;
   int64_t revision_ = 0;
   uint64_t max_txn_ops_ = 128;
   GlobalOptions dest_;

@@ -16,9 +16,10 @@ namespace kvd::ctl {
 namespace {
 
 int RunTool(const std::vector<std::string>& words, std::ostream& err) {
-  const int status = RunChild(words, {});
-  if (WEXITSTATUS(status) == 127) err << "Error: cannot run " << words[0] << "\n";
-  return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
+  const absl::StatusOr<int> status = RunChild(words, {});
+  if (status.ok()) return WIFEXITED(*status) ? WEXITSTATUS(*status) : 1;
+  err << "Error: cannot run " << words[0] << ": " << status.status().message() << "\n";
+  return kNotStarted;
 }
 
 // A command line, in which flags may stand anywhere.

@@ -9,6 +9,7 @@
 #include "command.h"
 #include "commands/kv_requests.h"
 #include "commands/line_parser.h"
+#include "commands/unread_input.h"
 #include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
@@ -54,14 +55,6 @@ bool StdinIsFile() {
   return fstat(STDIN_FILENO, &facts) == 0 && S_ISREG(facts.st_mode);
 }
 
-// Whether more than white space has arrived. Does not wait.
-bool HasUnreadText(std::istream& in) {
-  while (in.good() && in.rdbuf()->in_avail() > 0) {
-    if (in.get() > ' ') return true;
-  }
-  return false;
-}
-
 class TxnCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
@@ -72,6 +65,11 @@ class TxnCommand final : public Command {
     if (!args.empty()) return Fail(kExitBadArgs, "txn command does not accept argument");
     TxnRequest request;
     if (Exit exit = Read(session, &request); !exit.ok()) return exit;
+    if (request.compare().empty() && !request.failure().empty()) {
+      return Fail(kExitInvalidInput,
+                  "the requests of the third block can never run without a comparison, so nothing was sent\n"
+                  "Each empty line ends a block: put only one before the requests. See `kvctl txn --help`.");
+    }
     etcdserverpb::TxnResponse response;
     const Status status =
         session.client().Call(request, &response, ReadOnly(request) ? Retry::kRead : Retry::kWrite);

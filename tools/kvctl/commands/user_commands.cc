@@ -1,8 +1,12 @@
 // user add, delete, get, list, passwd, grant-role, revoke-role.
+#include <poll.h>
+#include <unistd.h>
+
 #include <sstream>
 
 #include "base/strings.h"
 #include "commands/auth_call.h"
+#include "commands/unread_input.h"
 #include "password_prompt.h"
 
 namespace kvd::ctl {
@@ -28,6 +32,22 @@ Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, 
                           : ReadFirstWord(session, password);
   if (!read.ok()) return read;
   return CheckNewPassword(session.err(), *password);
+}
+
+// For NAME:PASSWORD with --interactive=false. Scripts add that flag without any input, so it is not refused as such. But
+// with a password on stdin, the colon may be a part of the name, as in system:node.
+Exit RefuseSecondPassword(Session& session) {
+  if (isatty(STDIN_FILENO) == 1) return Success();
+  (void)session.client();  // reads the password of --user
+  // ssh and `docker exec -i` keep stdin open without ever writing.
+  constexpr int kPatienceMs = 1000;
+  pollfd input = {STDIN_FILENO, POLLIN, 0};
+  const bool is_silent = session.in().rdbuf()->in_avail() <= 0 && poll(&input, 1, kPatienceMs) == 0;
+  if (is_silent) session.err() << "Warning: the password is the text after the colon; stdin is not read\n";
+  if (!HasUnreadText(session.in())) return Success();
+  return Fail(kExitBadArgs,
+              "there are two passwords: one after the colon, and one on stdin. For a name with a colon, use "
+              "--new-user-password. For NAME:PASSWORD, leave --interactive=false out");
 }
 
 class UserAddCommand final : public Command {
@@ -67,6 +87,9 @@ class UserAddCommand final : public Command {
     }
     if (colon == 0) return Fail(kExitBadArgs, "empty user name is not allowed");
     if (colon + 1 == name.size()) return Fail(kExitBadArgs, "empty password");
+    if (!interactive_) {
+      if (Exit refused = RefuseSecondPassword(session); !refused.ok()) return refused;
+    }
     request->set_name(name.substr(0, colon));
     request->set_password(name.substr(colon + 1));
     return CheckNewPassword(session.err(), request->password());

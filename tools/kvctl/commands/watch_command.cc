@@ -90,18 +90,24 @@ std::string CancelReason(const WatchResponse& response) {
 // Runs a command for one event, which it gets in environment variables. False if the command fails.
 bool RunForEvent(const std::vector<std::string>& command, int64_t revision, const mvccpb::Event& event,
                  std::ostream& err) {
-  const int status = RunChild(
+  const absl::StatusOr<int> status = RunChild(
       command, {{"ETCD_WATCH_REVISION", base::StrCat(revision)},
                 {"ETCD_WATCH_EVENT_TYPE", Quote(event.type() == mvccpb::Event::PUT ? "PUT" : "DELETE")},
                 {"ETCD_WATCH_KEY", Quote(event.kv().key())},
                 {"ETCD_WATCH_VALUE", Quote(event.kv().value())}});
-  if (status == 0) return true;
-  const std::string reason = status == 127 << 8 ? "executable file not found in $PATH"
-                                                : base::StrCat("exit status ", WEXITSTATUS(status));
+  if (status.ok() && *status == 0) return true;
+  const std::string reason = !status.ok()           ? std::string(status.status().message())
+                             : WIFSIGNALED(*status) ? base::StrCat("killed by signal ", WTERMSIG(*status))
+                                                    : base::StrCat("exit status ", WEXITSTATUS(*status));
   err << "command ["
       << absl::StrJoin(command, " ",
                        [](std::string* to, const std::string& word) { to->append(Quote(word)); })
       << "] error (" << reason << ")\n";
+  if (absl::IsResourceExhausted(status.status())) {
+    err << "The value has " << event.kv().value().size()
+        << " bytes. The command gets it quoted in ETCD_WATCH_VALUE, and Linux limits a variable to 128 KiB. "
+           "Read the output of `kvctl watch -w json` instead.\n";
+  }
   return false;
 }
 

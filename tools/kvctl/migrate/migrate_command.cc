@@ -562,7 +562,10 @@ class Migration {
         {"MIGRATE_FLAGS", absl::StrJoin(flags, " ")}};
     Say(base::StrCat("    the command of --run is to ", what, " ", old.name()));
     const char* const redirection = session_.output().wants_result() ? "exec >&2; " : "";
-    const int status = RunChild({"/bin/sh", "-c", redirection + options_.run}, variables);
+    const absl::StatusOr<int> ran = RunChild({"/bin/sh", "-c", redirection + options_.run}, variables);
+    if (!ran.ok())
+      return Fail(kExitError, base::StrCat("cannot run the command of --run: ", ran.status().message()));
+    const int status = *ran;
     if (status == 0) return Success();
     return Fail(kExitError, WIFSIGNALED(status)
                                 ? base::StrCat("the command of --run was killed by signal ", WTERMSIG(status))
