@@ -111,6 +111,23 @@ class AioTest(unittest.IsolatedAsyncioTestCase):
                     self.assertTrue(task.cancelled())
                     self.assertTrue((await asyncio.to_thread(changes.next_changes, WAIT)).events[0].is_delete)
 
+    async def test_cancelled_resume_leaves_the_lease(self):
+        with kvd.Store(timeout=WAIT) as store:
+            lease = store.grant_lease(600)
+            for steps in range(4):
+                task = asyncio.ensure_future(kvd.aio.wrap(store).resume_lease(lease))
+                await asyncio.sleep(0)
+                store.renew_lease(lease)  # blocks the loop, so the task does not learn of its result
+                task.cancel()
+                for _ in range(steps):
+                    await asyncio.sleep(0)
+                await cancel_until_done(task)
+                self.assertTrue(task.cancelled())
+            store.put("k", "", lease=lease)
+            async with kvd.aio.wrap(store).resume_lease(lease):
+                self.assertIn("k", store)
+            self.assertNotIn("k", store)
+
     async def test_cancelled_close_still_closes(self):
         loop, busy = asyncio.get_running_loop(), threading.Event()
         loop.set_default_executor(pool := ThreadPoolExecutor(1))

@@ -59,6 +59,7 @@ class KVD_API AsyncClient {
   Future<Result<std::vector<int64_t>>> ListLeases(const CallOptions& options = {}) const;
   Future<Result<std::unique_ptr<Session>>> OpenSession(std::chrono::seconds ttl,
                                                        const CallOptions& options = {}) const;
+  // If the future is dropped, the lease stays.
   Future<Result<std::unique_ptr<Session>>> ResumeSession(int64_t id, const CallOptions& options = {}) const;
 
   Future<Result<std::unique_ptr<Claim>>> Acquire(std::string_view name, const ClaimOptions& claim = {},

@@ -459,7 +459,8 @@ KVD_C_API kvd_call* kvd_revoke_lease(kvd_client* client, int64_t id, int64_t tim
 /* Response: leases, with only their IDs. */
 KVD_C_API kvd_call* kvd_list_leases(kvd_client* client, int64_t timeout_ms);
 
-/* A lease that is renewed in the background, a new one or one that exists: kvd_take_session. */
+/* A lease that is renewed in the background, a new one or one that exists: kvd_take_session. If the call is freed
+ * without that, a new lease is revoked, and one that existed stays. */
 KVD_C_API kvd_call* kvd_open_session(kvd_client* client, int64_t ttl_s, int64_t timeout_ms);
 KVD_C_API kvd_call* kvd_resume_session(kvd_client* client, int64_t id, int64_t timeout_ms);
 KVD_C_API int64_t kvd_session_id(const kvd_session* session);

@@ -98,6 +98,7 @@ class StartPromise {
   explicit StartPromise(Connection& connection) : promise_(connection.Begin<R>()) {}
   // Before Launch.
   Future<R> future() const { return promise_->future(); }
+  void OnLeftover(void (*untaken)(R& result)) { promise_->OnLeftover(untaken); }
   bool is_open() const { return promise_.has_value(); }
   void Set(R result) {
     if (const auto open = std::exchange(promise_, std::nullopt)) open->Set(std::move(result));

@@ -36,14 +36,23 @@ std::unique_ptr<Session> SessionFor(const std::shared_ptr<Connection>& connectio
   return std::make_unique<SessionImpl>(std::move(keeper));
 }
 
+// The lease was there before the call, so a program that never gets its session must find it unchanged.
+void DetachUntaken(Result<std::unique_ptr<Session>>& session) {
+  if (session.ok() && *session != nullptr) (*session)->Detach();
+}
+
 // One renewal as a call. `Convert` makes its result on the loop.
 template <typename T>
 class Renewing final : public Activity {
  public:
   using Convert = T (*)(const std::shared_ptr<Connection>&, const Term&);
 
-  Renewing(std::shared_ptr<Connection> shared, int64_t id, Convert convert)
-      : Activity(std::move(shared)), id_(id), convert_(convert) {}
+  // `untaken`: as for Promise::OnLeftover.
+  Renewing(std::shared_ptr<Connection> shared, int64_t id, Convert convert,
+           void (*untaken)(Result<T>&) = nullptr)
+      : Activity(std::move(shared)), id_(id), convert_(convert) {
+    result_.OnLeftover(untaken);
+  }
   Future<Result<T>> future() const { return result_.future(); }
 
  private:
@@ -141,8 +150,8 @@ Future<Result<std::unique_ptr<Session>>> AsyncClient::OpenSession(std::chrono::s
 
 Future<Result<std::unique_ptr<Session>>> AsyncClient::ResumeSession(int64_t id,
                                                                     const CallOptions& options) const {
-  return embed::LaunchNew<embed::Renewing<std::unique_ptr<Session>>>(options, connection_, id,
-                                                                     &embed::SessionFor);
+  return embed::LaunchNew<embed::Renewing<std::unique_ptr<Session>>>(
+      options, connection_, id, &embed::SessionFor, &embed::DetachUntaken);
 }
 
 }  // namespace kvd

@@ -27,6 +27,8 @@ class Promise {
   Future<R> future() const { return Future<R>(owner_->state); }
   // Only the first call counts. The caller holds no lock that a callback could need.
   void Set(R result) const { owner_->Set(std::move(result)); }
+  // `untaken` gets what is left of the result when its future and this promise are gone. Get and Then move from it.
+  void OnLeftover(void (*untaken)(R& result)) { owner_->state->untaken = untaken; }
   // The program has dropped the future, and has left no callback.
   bool IsUnwanted() const {
     const std::lock_guard lock(owner_->state->mutex);
@@ -34,7 +36,14 @@ class Promise {
   }
 
  private:
-  using State = detail::FutureState<R>;
+  struct State : detail::FutureState<R> {
+    using detail::FutureState<R>::FutureState;
+    ~State() {
+      if (untaken != nullptr && this->result.has_value()) untaken(*this->result);
+    }
+
+    void (*untaken)(R&) = nullptr;
+  };
 
   struct Owner {
     explicit Owner(std::shared_ptr<detail::Dispatcher> callbacks)

@@ -63,6 +63,11 @@ int ReportToC(const Status& status) {
   return static_cast<int>(status.code());
 }
 
+CEnding::~CEnding() {
+  const auto* session = std::get_if<std::unique_ptr<Session>>(&object);
+  if (resumes_lease && session != nullptr && *session != nullptr) (*session)->Detach();
+}
+
 void CEnding::Finish(Status result) {
   status_ = std::move(result);
   failure = {static_cast<int>(status_.code()), status_.message().c_str(), status_.outcome_unknown(),

@@ -32,6 +32,7 @@ inline std::chrono::milliseconds TimeoutFromC(int64_t ms) {
 // How a call has ended. Finish is called once. The public fields may be used after Wait has returned true.
 class CEnding {
  public:
+  ~CEnding();
   void Finish(Status result);
   template <typename T>
   void Finish(Result<T> result) {
@@ -48,6 +49,7 @@ class CEnding {
   std::variant<std::monostate, std::unique_ptr<Member>, std::unique_ptr<Watcher>, std::unique_ptr<Mirror>,
                std::unique_ptr<Session>, std::unique_ptr<Claim>, std::unique_ptr<Observer>>
       object;
+  bool resumes_lease = false;  // a session that the program has not taken must not revoke it
 
  private:
   template <typename T>

@@ -247,8 +247,10 @@ kvd_call* kvd_open_session(kvd_client* client, int64_t ttl_s, int64_t timeout_ms
 }
 
 kvd_call* kvd_resume_session(kvd_client* client, int64_t id, int64_t timeout_ms) {
-  return BeginCall(timeout_ms,
-                   [&](const CallOptions& call) { return Async(client).ResumeSession(id, call); });
+  kvd_call* const resuming =
+      BeginCall(timeout_ms, [&](const CallOptions& call) { return Async(client).ResumeSession(id, call); });
+  resuming->ending->resumes_lease = true;
+  return resuming;
 }
 
 int64_t kvd_session_id(const kvd_session* session) {

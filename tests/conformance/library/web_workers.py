@@ -50,7 +50,7 @@ def get(path=""):
 
 
 @contextlib.contextmanager
-def served(command, program, environment):
+def served(command, program, environment, after_stop=lambda directory: None):
     with Scratch() as directory, open(f"{directory}/log", "w") as log:
         pathlib.Path(directory, "web.py").write_text(program)
         with subprocess.Popen([python_packages.PYTHON, "-m", *command.split()], cwd=directory, env=environment, stdout=log,
@@ -63,13 +63,20 @@ def served(command, program, environment):
                 raise
             finally:
                 server.terminate()
+        after_stop(directory)
+
+
+def expect_closed(directory):
+    """The serving process removes its socket when it closes the store."""
+    assert not os.path.exists(f"{directory}/data/shared/socket"), pathlib.Path(directory, "log").read_text()
 
 
 def recipes(environment):
     page = guide.Page("embedding-python.md")
     for command, block in (("gunicorn -w 4 web:app", "# web.py, for WSGI"), ("gunicorn -w 4 -k", "# web.py, for WSGI"),
                            ("uvicorn", "# web.py, for ASGI")):
-        with served(page.take(command), page.block(block), environment), concurrent.futures.ThreadPoolExecutor(8) as pool:
+        with (served(page.take(command), page.block(block), environment, expect_closed),
+              concurrent.futures.ThreadPoolExecutor(8) as pool):
             counts = list(pool.map(lambda _: int(get()), range(80)))
             assert len(set(counts)) == 80, counts
         testing.step(page.take(command))

@@ -42,6 +42,18 @@ static void ShortForms(kvd_client* client) {
   CHECK(strstr(kvd_error(), "key is not provided") != NULL);
 }
 
+static void ResumeWithoutTaking(kvd_client* client) {
+  CHECK(kvd_call_finish(kvd_grant_lease(client, 600, 77, kWaitMs)) == KVD_OK);
+  kvd_call_free(kvd_resume_session(client, 77, kWaitMs));
+  CHECK(kvd_call_finish(kvd_resume_session(client, 77, kWaitMs)) == KVD_OK);
+  kvd_call* resuming = kvd_resume_session(client, 77, kWaitMs);
+  kvd_session* session = kvd_take_session(resuming);
+  kvd_call_free(resuming);
+  CHECK(session != NULL && kvd_session_is_alive(session));
+  kvd_session_free(session);
+  CHECK(kvd_call_finish(kvd_renew_lease(client, 77, kWaitMs)) == KVD_NOT_FOUND);
+}
+
 struct Body {
   kvd_client* client;
   int runs;
@@ -167,6 +179,7 @@ int main(void) {
   Transact(client);
   InvalidArguments(client);
   CancelAndNotify(client);
+  ResumeWithoutTaking(client);
   RaiseInCallbacks(member);
   kvd_stop(member);
   return 0;

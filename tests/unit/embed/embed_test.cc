@@ -351,6 +351,16 @@ TEST_P(EmbedTest, Mirror_HasAllPagesAndReachesARevision) {
   EXPECT_EQ(mirror->status().code(), Code::kAborted);
 }
 
+TEST_P(EmbedTest, ResumeSession_FutureIsDropped_LeavesTheLease) {
+  Must(client().GrantLease(seconds(600), 77));
+  (void)client().async().ResumeSession(77);
+  EXPECT_TRUE(client().async().ResumeSession(77).Wait(seconds(30)));
+  // A new lease that nobody has got is of no use. Its revocation follows those that the calls above would make.
+  EXPECT_TRUE(client().async().OpenSession(seconds(600)).Wait(seconds(30)));
+  EXPECT_TRUE(Eventually([&] { return Must(client().ListLeases()).size() < 2; }));
+  EXPECT_EQ(Must(client().ListLeases()), std::vector<int64_t>{77});
+}
+
 TEST_P(EmbedTest, Leases_ByIdAndAsSessions) {
   EXPECT_EQ(Must(client().GrantLease(seconds(600), 77)).id, 77);
   Must(client().Put("k", "v", 77));
