@@ -51,7 +51,7 @@ struct WatchOptions {
   int64_t from_revision = 0;  // 0: changes from now on. Otherwise those since that revision, with it
   bool previous = false;
   // Also reports progress while nothing changes, as often as the member's --watch-progress-notify-interval
-  // says.
+  // says, and after a compaction or when the member stops.
   bool progress = false;
   bool no_puts = false;
   bool no_deletes = false;

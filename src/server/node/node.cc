@@ -341,6 +341,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   hooks.on_applied = [this](raft::Index index, size_t bytes) {
     integrity_->digests().Record(index);
     log_trimmer_->OnApplied(index, bytes);
+    hub_->NoteCompaction();
   };
   hooks.on_stride = [this](raft::Index index) { integrity_->digests().Record(index); };
   hooks.on_mark = [this](uint64_t mark) { integrity_->digests().OnMark(mark); };

@@ -298,7 +298,7 @@ void ServiceState::Publish() {
             {"advice", "kvctl status"});
     fails_waiting_calls = next.fails_waiting_calls;
   }
-  node_.watch_hub().EndStreams();
+  node_.watch_hub().EndStreams(absl::StatusCode::kUnavailable, ErrorText(Error::kOutOfService));
   if (fails_waiting_calls) node_.replica().FailWaiting();
 }
 

@@ -149,7 +149,8 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   void RecheckPermissions();
   void HoldHistory(bool hold);
   void Shutdown(absl::StatusCode code, std::string message);
-  void EndStreams();
+  void EndStreams(absl::StatusCode code, std::string message);
+  void NoteCompaction();  // apply thread
   // The hub is destroyed: later tasks do nothing.
   void Abandon() { abandoned_.store(true, std::memory_order_relaxed); }
   Stats stats() const;
@@ -216,6 +217,7 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   void EndForbidden(Stream& stream);
   void CancelWith(Watcher& watcher, std::string_view reason);
   void EndStream(uint64_t serial, Error error);
+  void FinishAll(absl::StatusCode code, std::string_view message);
   void OnDamagedRead(const std::vector<Watcher*>& watchers);
   void RemoveStream(uint64_t serial);
   void EraseWatcher(Watcher& watcher);
@@ -223,6 +225,10 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   bool TryAnswerProgress(Stream& stream);  // false: the hub has not reached the revision yet
   void ArmProgress(Stream& stream);
   void ProgressTick(Stream& stream);
+  void TellProgress(Watcher& watcher);  // unless it is behind, or starts later
+  // For the watchers with kProgressNotify that were not told `revision` yet. False if some have to wait.
+  bool TellProgressUpTo(Stream& stream, int64_t revision);
+  void TellOfCompaction();
 
   // Delivery.
   void SetState(Watcher& watcher, Watcher::State state, int64_t next_revision);
@@ -268,6 +274,7 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   std::atomic<bool> history_held_{false};
   std::atomic<uint64_t> next_stream_{1};
   std::atomic<bool> recheck_posted_{false};
+  std::atomic<int64_t> compacted_{-1};  // at the last NoteCompaction
 
   mutable base::Mutex intake_mu_;
   Intake intake_ ABSL_GUARDED_BY(intake_mu_);  // shared
@@ -279,6 +286,7 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   uint64_t next_watcher_ = 1;
   size_t compacted_ids_ = 0;                // of all streams
   std::vector<uint64_t> progress_waiting_;  // streams with progress requests that wait
+  bool tells_again_ = false;                // a timer for TellOfCompaction runs
   bool shut_down_ = false;
   absl::StatusCode shutdown_code_ = absl::StatusCode::kUnavailable;
   std::string shutdown_message_;

@@ -223,6 +223,7 @@ int64_t WatchHub::Core::AppendResponse(Watcher& watcher, uint32_t first, uint32_
     responses.Append(piece);
     bytes += piece.size();
     ++events;
+    watcher.told = RevisionOfDue(e);
   }
   watcher.flags |= Watcher::kSentSinceTick;
   return events;

@@ -81,10 +81,18 @@ void WatchHub::Core::RecheckPermissions() {
   });
 }
 
-void WatchHub::Core::EndStreams() {
-  Post([](Core& core) {
-    while (!core.streams_.empty()) core.EndStream(core.streams_.begin()->first, Error::kOutOfService);
-  });
+void WatchHub::Core::EndStreams(absl::StatusCode code, std::string message) {
+  Post([code, message = std::move(message)](Core& core) { core.FinishAll(code, message); });
+}
+
+// The clients resume their watches elsewhere or later, and a compaction may come first.
+void WatchHub::Core::FinishAll(absl::StatusCode code, std::string_view message) {
+  while (!streams_.empty()) {
+    Stream& stream = streams_.begin()->second;
+    TellProgressUpTo(stream, revision_);
+    stream.sink->Finish(code, message);
+    RemoveStream(stream.serial);
+  }
 }
 
 void WatchHub::Core::EndStream(uint64_t serial, Error error) {
@@ -97,11 +105,7 @@ void WatchHub::Core::Shutdown(absl::StatusCode code, std::string message) {
     if (std::exchange(core.shut_down_, true)) return;
     core.shutdown_code_ = code;
     core.shutdown_message_ = message;
-    while (!core.streams_.empty()) {
-      const auto first = core.streams_.begin();
-      first->second.sink->Finish(code, message);
-      core.RemoveStream(first->first);
-    }
+    core.FinishAll(code, message);
   });
 }
 
@@ -195,6 +199,7 @@ void WatchHub::Core::HandleCreate(Stream& stream, const etcdserverpb::WatchCreat
   watcher.flags = FlagsOf(request);
   watcher.next_revision = start == 0 ? current + 1 : start;
   watcher.progress_from = std::max(start, current);
+  watcher.told = watcher.next_revision - 1;
   if (start > current) {
     watcher.flags |= Watcher::kStartsLater;
     stream.later_starts.insert(start);
@@ -357,11 +362,50 @@ void WatchHub::Core::ProgressTick(Stream& stream) {
     if (!watcher.has(Watcher::kProgressNotify)) continue;
     const bool idle = !watcher.has(Watcher::kSentSinceTick);
     watcher.flags &= static_cast<uint8_t>(~Watcher::kSentSinceTick);
-    if (idle && !full && watcher.state == Watcher::State::kSynced && watcher.progress_from <= revision_) {
-      SendProgress(stream, id);
-    }
+    if (idle && !full) TellProgress(watcher);
   }
   ArmProgress(stream);
+}
+
+void WatchHub::Core::TellProgress(Watcher& watcher) {
+  if (watcher.state != Watcher::State::kSynced || watcher.progress_from > revision_) return;
+  SendProgress(*watcher.stream, watcher.id);
+  watcher.told = revision_;
+}
+
+// A client that has not asked for progress responses may take each response for one with events.
+bool WatchHub::Core::TellProgressUpTo(Stream& stream, int64_t revision) {
+  if (stream.progress_watchers == 0) return true;
+  const bool can_tell = revision <= revision_ && !OverLimit(stream);
+  bool all_know = true;
+  for (auto& [id, watcher] : stream.watchers) {
+    if (!watcher.has(Watcher::kProgressNotify) || watcher.told >= revision) continue;
+    if (can_tell) TellProgress(watcher);
+    all_know = all_know && watcher.told >= revision;
+  }
+  return all_know;
+}
+
+void WatchHub::Core::NoteCompaction() {
+  if (stream_count_.load(std::memory_order_relaxed) == 0) return;
+  const int64_t compacted = store_.compact_revision();
+  if (compacted_.load(std::memory_order_relaxed) == compacted) return;
+  compacted_.store(compacted, std::memory_order_relaxed);
+  Post([](Core& core) { core.TellOfCompaction(); });
+}
+
+void WatchHub::Core::TellOfCompaction() {
+  constexpr base::Nanos kRetry = std::chrono::milliseconds(250);
+  const int64_t compacted = compacted_.load(std::memory_order_relaxed);
+  bool all_know = true;
+  for (auto& [serial, stream] : streams_) all_know &= TellProgressUpTo(stream, compacted);
+  if (all_know || std::exchange(tells_again_, true)) return;
+  watch_.PostAfter(kRetry, [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (!self || self->abandoned_.load(std::memory_order_relaxed)) return;
+    self->tells_again_ = false;
+    self->TellOfCompaction();
+  });
 }
 
 }  // namespace kvd::server

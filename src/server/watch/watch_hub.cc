@@ -238,8 +238,12 @@ void WatchHub::Shutdown(absl::StatusCode code, std::string_view message) {
   core_->Shutdown(code, std::string(message));
 }
 
-void WatchHub::EndStreams() {
-  core_->EndStreams();
+void WatchHub::EndStreams(absl::StatusCode code, std::string_view message) {
+  core_->EndStreams(code, std::string(message));
+}
+
+void WatchHub::NoteCompaction() {
+  core_->NoteCompaction();
 }
 
 WatchHub::Stats WatchHub::stats() const {

@@ -109,10 +109,14 @@ class WatchHub {
   // Any thread. While `hold`, watchers that are behind wait, and no history is read for them: what they have got
   // already takes too much memory.
   void HoldHistory(bool hold);
-  // Any thread. Finishes all streams with this status. Later calls do nothing.
+  // Any thread. Finishes the present streams with this status, so that their clients resume them at another member.
+  // Watches with `progress_notify` first learn how far they have come.
+  void EndStreams(absl::StatusCode code, std::string_view message);
+  // The same for all later streams too. Later calls do nothing.
   void Shutdown(absl::StatusCode code, std::string_view message);
-  // Any thread. Ends the present streams so that their clients resume them at another member.
-  void EndStreams();
+  // Apply thread, after each batch. If the store was compacted, each watch with `progress_notify` whose last response
+  // is older than that gets a progress response. Otherwise its client could not resume it, although it has missed nothing.
+  void NoteCompaction();
 
   Stats stats() const;  // any thread
   // Any thread. The clients that were behind at the last NoteLags, the furthest first. That is to be called several times a

@@ -40,6 +40,8 @@ struct Watcher {
   int64_t next_revision = 0;
   // Progress responses below this revision are not sent, because the watch starts after it.
   int64_t progress_from = 0;
+  // A client that loses its stream continues after this revision: that of its last event or progress response.
+  int64_t told = 0;
   uint64_t serial = 0;  // numbers all watchers of the hub
   WatcherGroup* group = nullptr;
   Watcher* next_in_group = nullptr;

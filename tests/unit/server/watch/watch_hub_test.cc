@@ -339,6 +339,54 @@ TEST_F(WatchHubTest, PeriodicProgressGoesToIdleWatchersOnly) {
   EXPECT_THAT(client.Take(), IsEmpty());
 }
 
+TEST_F(WatchHubTest, Compaction_TellsQuietWatchesThatAskForProgress) {
+  TestClient client(*hub_);
+  client.Create({.key = "quiet", .id = 1, .progress_notify = true});
+  client.Create({.key = "busy", .id = 2, .progress_notify = true});
+  client.Create({.key = "silent", .id = 3});
+  client.Create({.key = "later", .start = 100, .id = 4, .progress_notify = true});
+  Settle();
+  for (const char* value : {"1", "2", "3"}) Put("busy", value);
+  Settle();
+  client.Take();
+  const auto compact = [&](int64_t revision) {
+    Compact(revision);
+    hub_->NoteCompaction();
+    scheduler_.RunFor(minutes(1));
+    return client.Take();
+  };
+  EXPECT_THAT(compact(3), ElementsAre("progress 1 @4"));
+  EXPECT_THAT(compact(4), IsEmpty()) << "all can resume";
+}
+
+TEST_F(WatchHubTest, Compaction_TellsAWatchThatWasBehindOnceItHasCaughtUp) {
+  for (const char* value : {"1", "2", "3"}) Put("other", value);
+  hub_->HoldHistory(true);
+  TestClient client(*hub_);
+  client.Create({.key = "quiet", .start = 3, .progress_notify = true});
+  Settle();
+  Compact(3);
+  hub_->NoteCompaction();
+  scheduler_.RunFor(minutes(1));
+  EXPECT_THAT(client.Take(), ElementsAre("created 0 @4"));
+  hub_->HoldHistory(false);
+  scheduler_.RunFor(minutes(1));
+  EXPECT_THAT(client.Take(), ElementsAre("progress 0 @4"));
+}
+
+TEST_F(WatchHubTest, EndOfStreams_TellsQuietWatchesHowFarTheyHaveCome) {
+  TestClient client(*hub_);
+  client.Create({.key = "quiet", .id = 1, .progress_notify = true});
+  client.Create({.key = "silent", .id = 2});
+  Settle();
+  Put("other", "1");
+  Settle();
+  client.Take();
+  hub_->Shutdown(absl::StatusCode::kUnavailable, "stopped");
+  Settle();
+  EXPECT_THAT(client.Take(), ElementsAre("progress 1 @2"));
+}
+
 TEST_F(WatchHubTest, HistoryHeld_WatcherThatIsBehindWaits) {
   Put("a", "1");
   Put("a", "2");
