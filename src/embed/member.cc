@@ -54,6 +54,8 @@ constexpr int kDescriptorsToStart = 32;
 constexpr std::chrono::milliseconds kMemberPoll{25};
 // In a takeover, of a process with more tuning than this one.
 constexpr std::chrono::seconds kHeadStart{1};
+// After a takeover, for the other processes to resume their watches before the history is compacted.
+constexpr std::chrono::seconds kTimeToResume{1};
 constexpr std::chrono::seconds kQuietWait{
     6};  // longer than an election, or a change of the membership, usually takes
 
@@ -102,9 +104,12 @@ class MemberImpl final : public Member {
          shared_ && !serves.ok() && patience.Pause(kMemberPoll).ok();)
       serves = TryToServe(limit);
     if (!serves.ok()) return serves.status();
+    const bool compacts = *serves && settings.history.revisions > 0;
+    const bool compacts_later = compacts && !was_closed_;
     {
       const base::SignalsBlocked blocked;
-      tender_ = std::jthread([this](const std::stop_token& stop) { Tend({.stop = stop}); });
+      tender_ = std::jthread(
+          [this, compacts_later](const std::stop_token& stop) { Tend({.stop = stop}, compacts_later); });
     }
     if (settings.wait) {
       const Status ready = Explained(limit, [&](const Limit& slice) {
@@ -113,7 +118,7 @@ class MemberImpl final : public Member {
       if (!ready.ok() && limit.Check().ok()) return ready;
       if (!ready.ok())
         return GaveUpStart(limit, serves_ ? "reached a majority of its cluster" : "been served", Obstacle());
-      if (*serves && settings.history.revisions > 0) CompactOnce(limit);
+      if (compacts && !compacts_later) CompactOnce(limit);
     }
     if (settings.on_leader) FollowLeader(client_->LibraryConnection(), std::move(settings.on_leader));
     return events_->FinishStart();
@@ -270,6 +275,7 @@ class MemberImpl final : public Member {
       }
       turn_ = *std::move(turn);
     }
+    if (shared_) was_closed_ = !shared_->presence().HasStayedOpen();
     const Status started = StartServer(limit);
     config_.ports.clear();
     if (!started.ok()) {
@@ -278,6 +284,7 @@ class MemberImpl final : public Member {
     }
     config_.config.force_new_cluster = false;  // for a later start of this object
     HoldData();
+    if (shared_) shared_->presence().NoteServing();
     sign_->Show(true);
     WatchForExit();
     serves_ = true;
@@ -292,18 +299,19 @@ class MemberImpl final : public Member {
   }
 
   // Takes a shared store over, brings the member to the point where it can write, and opens it again after an I/O error.
-  void Tend(const Limit& limit) {
+  void Tend(const Limit& limit, bool compacts) {
     while (AwaitTurn(limit)) {
       PrepareWrites(limit);
       // The former serving process may have let the history grow beyond the quota.
-      if (shared_ && shared_->TakeMissedTuning() && config_.config.auto_compaction_revisions > 0)
-        CompactOnce(limit);
+      compacts |= shared_ && shared_->TakeMissedTuning() && config_.config.auto_compaction_revisions > 0;
+      if (std::exchange(compacts, false) && limit.Pause(kTimeToResume).ok()) CompactOnce(limit);
       if (!events_->Await(Stage::kFails, limit).ok()) return;
       const ExitDelay delay;
       if (delay.is_too_late()) return;
       const Status failure = events_->failure();
       KVD_LOG(kWarn, "opening the store again", {"cause", failure.message()});
       serves_ = false;
+      was_closed_ = false;
       transport_->Detach({Code::kUnavailable, "the store is being opened again after: " + failure.message()});
       StopServing();
       // A member that is displaced fails only when its own data are at the path again, on another device.
@@ -403,6 +411,7 @@ class MemberImpl final : public Member {
     if (config_.config.memory_limit) options.memory = server::PrepareMemory(config_.config.memory_limit);
     options.memory.owns_process = false;
     options.cancel_fd = cancel_.fd();
+    options.was_closed = was_closed_;
     if (shared_) options.compaction_limit = &shared_->history();
     options.on_ready = [events = events_] { events->Reach(Stage::kServes); };
     options.on_end = [events = events_](const absl::Status& why) {
@@ -440,7 +449,8 @@ class MemberImpl final : public Member {
   std::optional<ForkGuard> fork_guard_{std::in_place, config_.config};
   // Holds the data directory, so that a later start of this object finds no other store there, and founds none.
   std::unique_ptr<base::FileSystem> files_ = base::NewStoreFileSystem();
-  // These four belong to tender_ while it runs.
+  // These five belong to tender_ while it runs.
+  bool was_closed_ = true;   // no process had the store open before the last start
   bool is_damaged_ = false;  // the last start found damaged data
   bool had_data_ = false;
   const std::shared_ptr<std::atomic<bool>> is_displaced_ = std::make_shared<std::atomic<bool>>(false);

@@ -122,6 +122,9 @@ Status SharedOptions::Ask(const std::string& directory, const server::Config& co
   if (status.ok()) status = OpenLockFile(directory, "tuning", &tuning_file_);
   if (status.ok()) status = AskBinding(limit);
   if (status.ok()) status = AnnounceTuning();
+  std::unique_ptr<Descriptor> presence_file;
+  if (status.ok()) status = OpenLockFile(directory, "open", &presence_file);
+  if (status.ok()) status = presence_.Enter(std::move(presence_file), limit);
   if (!status.ok()) return status;
   history_ = std::make_unique<SharedHistory>(*tuning_file_);
   return FromAbsl(history_->Announce(config));

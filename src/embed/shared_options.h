@@ -22,6 +22,7 @@
 #include "client/waits.h"
 #include "embed/descriptor.h"
 #include "embed/shared_history.h"
+#include "embed/shared_presence.h"
 #include "kvd/member.h"
 #include "server/config/config.h"
 
@@ -37,6 +38,7 @@ class SharedOptions {
   Status Ask(const std::string& directory, const server::Config& config, const Limit& limit);
   // It stays in its place when this object is moved.
   SharedHistory& history() { return *history_; }
+  const SharedPresence& presence() const { return presence_; }
   // Whether Ask has logged a warning. True only once.
   bool TakeMissedTuning() { return std::exchange(missed_tuning_, false); }
   // Whether another process sets a tuning option that this one leaves at its default. The history does not count.
@@ -60,6 +62,7 @@ class SharedOptions {
   std::unique_ptr<Descriptor> options_file_;
   std::unique_ptr<Descriptor> tuning_file_;
   std::unique_ptr<SharedHistory> history_;
+  SharedPresence presence_;
   bool missed_tuning_ = false;
 };
 

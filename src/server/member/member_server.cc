@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/memory_budget.h"
 #include "base/metrics.h"
+#include "base/notification.h"
 #include "base/strings.h"
 #include "net/peer/peer_transport.h"
 #include "server/bootstrap/bootstrap.h"
@@ -105,6 +106,7 @@ struct MemberServer::Impl {
   std::unique_ptr<CertificateWatch> certificate_watch;
   std::shared_ptr<AutoCompactor> compactor;
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
+  base::Notification ready;
   std::once_flag ended;
   std::atomic<bool> has_ended{false};
   std::atomic<bool> failed_over{false};
@@ -112,6 +114,7 @@ struct MemberServer::Impl {
   std::atomic<Error> refused_step{Error::kOk};  // of Prepare
   std::atomic<base::Nanos> next_leader_warning{base::Nanos::min()};
   AwaitedVoters awaited_voters{config, fs};
+  bool has_started = false;
   bool stopped = false;
 };
 
@@ -265,6 +268,7 @@ absl::Status MemberServer::Impl::AssembleNode(MemberStart::Opened opened,
           {"revision", state->store->current_revision()});
   Node::Events events;
   events.on_ready = [this] {
+    ready.Notify();
     clients->LogReady();
     threads.StartBeat();
     threads.background.Post([this] { AwaitVoters(); });
@@ -338,8 +342,10 @@ absl::Status MemberServer::Impl::Listen() {
 }
 
 void MemberServer::Impl::Serve() {
-  if (!config.library.has_ports) node->lessor().Resume(ReadLeaseEnds(fs, config.MemberDir(), last_term));
+  if (!config.library.has_ports && options.was_closed)
+    node->lessor().Resume(ReadLeaseEnds(fs, config.MemberDir(), last_term));
   node->Start();
+  has_started = true;
   // No port is served earlier: a message of the leader would make the node run before its start has finished.
   peers->Accept();
   clients->ServeMetrics();
@@ -352,6 +358,9 @@ void MemberServer::Impl::Serve() {
 // Also after a start that has failed half-way.
 bool MemberServer::Impl::Stop() {
   if (std::exchange(stopped, true)) return threads.StopArchive(kArchiveLimit);
+  // Only a leader knows when its leases end. The processes of a shared store often close while one of them takes over.
+  if (has_started && !config.library.has_ports && !has_ended)
+    ready.WaitForNotificationWithTimeout(kHandOverLimit);
   if (node != nullptr) node->HandOver(kHandOverLimit);
   if (compactor != nullptr) compactor->Stop();
   // The other processes of a shared store are still served meanwhile.

@@ -53,6 +53,9 @@ class MemberServer {
     int cancel_fd = -1;
     // Is called until Stop has returned. Null: only the settings decide.
     CompactionLimit* compaction_limit = nullptr;
+    // False: programs have kept the store open since the last stop, and have tried to renew their leases. Then that time
+    // does not count against the leases (lease_ends.h).
+    bool was_closed = true;
 
     // The callbacks come on a thread of the member, each at most once, perhaps before Start returns. They
     // must not call Stop.
