@@ -366,6 +366,18 @@ void FrontDoor::Drain() {
   impl.ForEachConnection([](Connection& connection) { connection.Drain(); });
 }
 
+absl::Status FrontDoor::Reopen(absl::FunctionRef<absl::Status()> listen) {
+  absl::Status status;
+  impl_->draining = false;
+  impl_->OnEveryThread([&](size_t i) {
+    if (i != 0) return;
+    impl_->started = false;
+    status = listen();
+    Start();
+  });
+  return status;
+}
+
 bool FrontDoor::AwaitCalls(base::Nanos limit, absl::FunctionRef<bool()> can_finish) {
   Impl& impl = *impl_;
   const base::Nanos end = base::SystemClock().Monotonic() + limit;

@@ -4,8 +4,8 @@
 // belongs to one I/O thread, where its handlers run. HTTP/2's flow control limits each stream separately, so
 // a client that reads one response slowly delays only that response.
 //
-// Thread-safety: one thread registers the handlers, then calls Listen, then Start. Drain, AwaitCalls and
-// Shutdown may be called from any one thread except an I/O thread.
+// Thread-safety: one thread registers the handlers, then calls Listen, then Start. Drain, Reopen, AwaitCalls
+// and Shutdown may be called from any one thread except an I/O thread.
 // Ownership: the IoThreads must outlive the FrontDoor, and must run until Shutdown has returned. Call objects
 // may outlive the FrontDoor but not the IoThreads; their answers are then dropped.
 #pragma once
@@ -141,6 +141,9 @@ class FrontDoor {
   // Stops accepting, and asks the clients to leave: GOAWAY, or "Connection: close". Requests that are on their way
   // are still served. Further calls do nothing.
   void Drain();
+  // After Drain: accepts connections again, on the addresses that `listen` binds with Listen and ListenUnix. It runs on
+  // an I/O thread. Errors: those of `listen`.
+  absl::Status Reopen(absl::FunctionRef<absl::Status()> listen);
   // After Drain: waits until no call runs and none can arrive, for at most `limit`, and only while `can_finish`
   // returns true. False if calls are left.
   bool AwaitCalls(base::Nanos limit, absl::FunctionRef<bool()> can_finish);

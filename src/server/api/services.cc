@@ -81,6 +81,10 @@ void Services::RecordWatchesIn(AuditLog& log) {
   all_->watch.RecordIn(log);
 }
 
+void Services::EndLastingStreams() {
+  all_->lasting->End(/*for_good=*/false);
+}
+
 void Services::Shutdown() {
   all_->leader_guard->Stop();
   all_->lasting->End(/*for_good=*/true);

@@ -42,6 +42,8 @@ class Services {
   void Register(net::MethodTable& methods);
   // Lets the log learn of watches, which are requests within a call. As WatchService::RecordIn.
   void RecordWatchesIn(AuditLog& log);
+  // Ends the present streams of lease renewals and of health checks.
+  void EndLastingStreams();
   // To be called before the node stops. Ends the streams of lease renewals and of health checks. From
   // then on no stream ends because there is no leader.
   void Shutdown();

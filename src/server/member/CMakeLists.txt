@@ -5,6 +5,7 @@ kvd_part(server member
     certificate_faults.cc
     certificate_watch.cc
     cgroup.cc
+    client_dismissal.cc
     client_ports.cc
     compaction/auto_compactor.cc
     compaction/automatic_compaction.cc

@@ -25,8 +25,6 @@ namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kClientGrace = std::chrono::milliseconds(500);
-// With the other steps of a stop, this fits into the 10 seconds that `docker stop` allows.
-constexpr base::Nanos kRunningCallsLimit = std::chrono::seconds(5);
 
 // A URL of this member's HTTP endpoints that other machines can reach.
 std::string PublicHttpUrl(const Config& config) {
@@ -121,10 +119,15 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
 }
 
 absl::Status ClientPorts::Listen(std::shared_ptr<const net::TlsContext> tls) {
+  tls_ = std::move(tls);
+  if (absl::Status status = ListenForClients(); !status.ok()) return status;
+  return ListenOn(metrics_door_, config_.listen_metrics_urls, {.grpc = false, .tls = tls_});
+}
+
+absl::Status ClientPorts::ListenForClients() {
   const bool separate_http = !config_.listen_client_http_urls.empty();
-  absl::Status status = ListenOn(door_, config_.listen_client_urls, {.http = !separate_http, .tls = tls});
-  if (status.ok()) status = ListenOn(door_, config_.listen_client_http_urls, {.grpc = false, .tls = tls});
-  if (status.ok()) status = ListenOn(metrics_door_, config_.listen_metrics_urls, {.grpc = false, .tls = tls});
+  absl::Status status = ListenOn(door_, config_.listen_client_urls, {.http = !separate_http, .tls = tls_});
+  if (status.ok()) status = ListenOn(door_, config_.listen_client_http_urls, {.grpc = false, .tls = tls_});
   return status;
 }
 
@@ -150,24 +153,33 @@ void ClientPorts::SendTraces(base::Executor& exporter, base::MetricRegistry& met
   door_.methods().ReportCalls([&tracer = *tracer_](const net::FinishedCall& call) { tracer.Add(call); });
 }
 
+void ClientPorts::TurnAway() {
+  door_.Drain();
+  services_.EndLastingStreams();
+}
+
+absl::Status ClientPorts::Reopen() {
+  return door_.Reopen([this] { return ListenForClients(); });
+}
+
 void ClientPorts::PrepareStop() {
   door_.Drain();
   services_.Shutdown();
 }
 
-void ClientPorts::AwaitCalls() {
-  if (door_.AwaitCalls(kClientGrace, [] { return true; })) return;
-  if (door_.AwaitCalls(kRunningCallsLimit - kClientGrace, [this] { return gate_.HasQuorum(); })) return;
-  KVD_LOG(kWarn, "stopping while calls of clients are still running", {"connections", door_.connections()});
+bool ClientPorts::AwaitCalls(base::Nanos limit, absl::FunctionRef<bool()> goes_on) {
+  return door_.AwaitCalls(kClientGrace, [] { return true; }) ||
+         door_.AwaitCalls(limit - kClientGrace, goes_on);
 }
 
 void ClientPorts::OnPhase(Gate::Phase phase) {
   const bool shuns = gate_.leaves_clients_to_others();
   door_.ShunGrpcClients(shuns);
   door_.DelayConnections(shuns || phase == Gate::Phase::kServing ? base::Nanos(0) : kConnectionDelay);
-  if (std::exchange(opened_, true)) return;
+  if (opened_) return;
   if (recent_load_ != nullptr) recent_load_->Start();
   door_.Start();
+  opened_ = true;
 }
 
 void ClientPorts::LogReady() const {

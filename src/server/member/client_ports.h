@@ -5,9 +5,11 @@
 // everything that it is given. The node and the executors are stopped between PrepareStop and the destructor.
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "base/mutex.h"
 #include "net/front_door.h"
@@ -56,12 +58,18 @@ class ClientPorts {
   // Logs that the member serves clients.
   void LogReady() const;
 
-  // Accepts no more connections, asks the clients to leave, and ends all lasting streams except watches. To be
-  // called before the node stops.
+  // Whether the client URLs have been served since the start. Any thread.
+  bool has_opened() const { return opened_; }
+  // Accepts no more connections, asks the clients to leave, and ends all lasting streams except watches.
+  void TurnAway();
+  // After TurnAway: serves the client URLs again. Errors: those of Listen.
+  absl::Status Reopen();
+  // As TurnAway, for good. To be called before the node stops.
   void PrepareStop();
-  // After PrepareStop: waits until the running calls have ended, for five seconds at most; without a quorum, for
-  // half a second.
-  void AwaitCalls();
+  // After either: waits until the running calls have ended, for `limit` at most. After half a second, it waits only
+  // while `goes_on` returns true. False if calls are left.
+  bool AwaitCalls(base::Nanos limit, absl::FunctionRef<bool()> goes_on);
+  size_t connections() const { return door_.connections(); }
   const net::MethodTable& methods() const { return methods_; }
   // Closes all ports and connections; calls under way have half a second to end. Then sends the remaining
   // traces, for two seconds at most.
@@ -69,10 +77,12 @@ class ClientPorts {
 
  private:
   void OnPhase(Gate::Phase phase);
+  absl::Status ListenForClients();
 
   const Config& config_;
   Gate& gate_;
-  bool opened_ = false;                  // by OnPhase
+  std::shared_ptr<const net::TlsContext> tls_;
+  std::atomic<bool> opened_{false};      // by OnPhase
   std::unique_ptr<AuditLog> audit_log_;  // null: --audit-log is not set
   std::unique_ptr<Tracer> tracer_;       // null: --enable-distributed-tracing is not set
   SlowRequests slow_requests_;

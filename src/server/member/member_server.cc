@@ -25,6 +25,7 @@
 #include "server/member/awaited_voters.h"
 #include "server/member/backup_writer.h"
 #include "server/member/certificate_watch.h"
+#include "server/member/client_dismissal.h"
 #include "server/member/client_ports.h"
 #include "server/member/compaction/automatic_compaction.h"
 #include "server/member/compaction_facts.h"
@@ -102,6 +103,7 @@ struct MemberServer::Impl {
   std::unique_ptr<Node> node;
   std::unique_ptr<Gate> gate;
   std::unique_ptr<ClientPorts> clients;
+  std::unique_ptr<ClientDismissal> dismissal;
   std::unique_ptr<MemoryWatch> memory_watch;
   std::unique_ptr<CertificateWatch> certificate_watch;
   std::shared_ptr<AutoCompactor> compactor;
@@ -305,6 +307,8 @@ absl::Status MemberServer::Impl::AssembleServices(std::unique_ptr<archive::Targe
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRequestMetrics(*node, *gate, sink); });
   clients =
       std::make_unique<ClientPorts>(config, options.descriptors, memory, *gate, *peers, metrics, threads);
+  dismissal = std::make_unique<ClientDismissal>(*node, *gate, *clients, threads.consensus,
+                                                std::bind_front(&Impl::End, this, Node::End::kUnfit));
   if (!config.audit_log.empty()) {
     if (absl::Status opened = clients->OpenAuditLog(threads.audit.emplace("audit")); !opened.ok())
       return opened;
@@ -368,12 +372,11 @@ bool MemberServer::Impl::Stop() {
     node->store().PrepareClose();
     if (IsStoreAlone(config)) ReclaimBeforeClose(node->store(), threads.bulk);
   }
-  if (clients != nullptr) clients->PrepareStop();
-  // A member that has ended by itself may have wrong data, or cannot commit.
+  if (dismissal != nullptr) {
+    using enum ClientDismissal::Cause;
+    dismissal->BeforeStop(removed ? kRemoval : has_ended ? kFailure : kStop);
+  }
   if (clients != nullptr && !has_ended) {
-    // After the GOAWAY, so that clients resume their watches at another member.
-    node->watch_hub().Shutdown(absl::StatusCode::kUnavailable, ErrorText(Error::kStopped));
-    clients->AwaitCalls();
     // The first transfer may have failed, or another member that stops may have chosen this one meanwhile.
     node->HandOver(kHandOverLimit);
   }

@@ -79,6 +79,13 @@ void LogCauseOfExit(const Config& config, std::string_view error) {
   }
 }
 
+void LogExitAfterRemoval() {
+  constexpr char kCause[] = "stopped, because the member has been permanently removed from the cluster";
+  KVD_LOG(kWarn, kCause,
+          {"advice", "take its address out of the clients' endpoints; it can only return as a new member"});
+  SdNotify(base::StrCat("STATUS=", kCause)).IgnoreError();
+}
+
 void LogPage(const Config& config) {
   if (!config.enable_grpc_gateway) return;
   const Urls& urls =
@@ -181,7 +188,7 @@ void ReportWaitForQuorum(const Config& config, const StopEvents& stop, const std
 // Returns the exit code.
 int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, const StopEvents& stop,
                     int* signal_out) {
-  std::atomic<bool> failed{false}, ready{false};
+  std::atomic<bool> failed{false}, removed{false}, ready{false};
   std::string fatal;  // written before `failed` is set
   MemberServer::Options options;
   options.descriptors = descriptors;
@@ -195,6 +202,7 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
   options.on_end = [&](const absl::Status& why) {
     fatal = std::string(why.message());
     failed = !why.ok();
+    removed = why.ok();
     stop.SetEnded();
   };
   absl::StatusOr<std::unique_ptr<MemberServer>> member = MemberServer::Start(config, options);
@@ -215,7 +223,13 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
   }
   // Only now, so that it is the last line of the log.
   if (failed && !fatal.empty()) LogCauseOfExit(config, fatal);
-  return failed ? 1 : 0;
+  if (failed) return 1;
+  if (removed) {
+    LogExitAfterRemoval();
+  } else {
+    KVD_LOG(kInfo, "closed kvd server");
+  }
+  return 0;
 }
 
 }  // namespace
@@ -261,8 +275,6 @@ int RunMember(const ParseResult& parsed, int* signal_out) {
   int code = 1;
   if (const auto descriptors = PrepareDescriptors(); descriptors.ok()) {
     code = RunUntilStopped(parsed.config, *descriptors, stop, signal_out);
-    // After a failure, the last line of the log is its cause.
-    if (code == 0) KVD_LOG(kInfo, "closed kvd server");
   } else {
     LogCauseOfExit(parsed.config, base::FromAbsl(descriptors.status().message()));
   }

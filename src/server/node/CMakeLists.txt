@@ -1,6 +1,7 @@
 kvd_part(server node
   SOURCES
     cluster/cluster_version.cc
+    cluster/departure.cc
     cluster/failover.cc
     cluster/founder_notices.cc
     cluster/history_keeper.cc

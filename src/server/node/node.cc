@@ -176,7 +176,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   members_ = std::make_unique<MembershipChanges>(
       MembershipChanges::Options{.strict_reconfig_check = options_.settings.strict_reconfig_check,
                                  .auto_promote_learners = options_.auto_promote_learners,
-                                 .election_timeout = options_.ElectionTimeout()},
+                                 .election_timeout = options_.ElectionTimeout(),
+                                 .request_timeout = options_.RequestTimeout()},
       cluster_, *replica_, network, *access_, *handover_, executors.consensus, executors.background);
   role_ = std::make_unique<ReadReplicaRole>(
       ReadReplicaRole::Options{.enabled = options_.settings.read_replica,
@@ -251,7 +252,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                   events_.on_end(End::kOtherHistory,
                                                  "this member was restored, but the other members were not");
                                 },
-                            .on_failed = EndWith(End::kOtherHistory)},
+                            .on_failed = EndWith(End::kOtherHistory),
+                            .on_leaving = [this] { members_->departure().OnRemoved(); }},
       cluster_, network, *access_, executors.apply, executors.background);
   disk_watch_ = std::make_unique<DiskWatch>(
       *this, disk, state.may_open_later, DiskWatch::Events{EndWith(End::kIoError), events_.on_displacement});

@@ -39,6 +39,8 @@ std::optional<int64_t> HashRevision(std::string_view body) {
 void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {
   const std::string_view path = request.path;
   if (path.starts_with(peer_path::kPromote)) return parts_.members.ServePromote(request, std::move(respond));
+  if (path == peer_path::kLeave || path == peer_path::kStay)
+    return parts_.members.departure().Serve(request, std::move(respond));
   if (path == peer_path::kFiles) return parts_.snapshots.ServeFiles(std::move(respond));
   if (path == peer_path::kSuccessor) return respond(parts_.failover.ServeNotice(request));
   if (path == peer_path::kCopy) return respond(parts_.repair.Serve(request));

@@ -82,6 +82,7 @@ MembershipChanges::MembershipChanges(const Options& options, const Cluster& memb
       cluster_(cluster),
       handover_(handover),
       consensus_(consensus),
+      departure_(members, cluster, consensus, options.request_timeout),
       background_role_(background) {}
 
 // --- Checks of --strict-reconfig-check: the cluster must keep a quorum after the change. ---
@@ -248,6 +249,28 @@ void MembershipChanges::MakeReadReplica(uint64_t id, Callback done) {
 
 void MembershipChanges::Remove(uint64_t id, Callback done) {
   if (Error refused = CheckRemove(id); refused != Error::kOk) return done(refused, {});
+  if (!MayHaveClients(id)) return RemoveWithoutClients(id, std::move(done));
+  // Without a quorum the removal fails, and the member should not lose its clients for that.
+  replica_.driver().ReadIndex([this, id, done = std::move(done)](Error quorum, raft::Index) mutable {
+    if (quorum != Error::kOk) return done(quorum, {});
+    const Departure::Attempt attempt = departure_.NewAttempt(id);
+    Callback end = [this, attempt, done = std::move(done)](Error error, std::vector<Member> members) mutable {
+      if (error == Error::kOk || replica_.stopped()) return done(error, std::move(members));
+      departure_.Cancel(attempt, [error, done = std::move(done)]() mutable { done(error, {}); });
+    };
+    departure_.Announce(
+        attempt, [this, id, end = std::move(end)]() mutable { RemoveWithoutClients(id, std::move(end)); });
+  });
+}
+
+// Read replicas have no connection to one another.
+bool MembershipChanges::MayHaveClients(uint64_t id) const {
+  const std::shared_ptr<const ClusterView> view = members_.View();
+  return view->Find(id) != nullptr && (id == view->local_id || network_.ActiveSince(id) ||
+                                       (IsReadReplica(*view, id) && IsReadReplica(*view, view->local_id)));
+}
+
+void MembershipChanges::RemoveWithoutClients(uint64_t id, Callback done) {
   if (IsReadReplica(*members_.View(), id)) {
     return ProposeUntilDone(raft::ConfChangeType::kRemoveNode, id, {},
                             std::make_shared<Repetition>(std::move(done)));

@@ -19,6 +19,7 @@
 #include "raft/raft_core.h"
 #include "server/errors/error.h"
 #include "server/membership/cluster.h"
+#include "server/node/cluster/departure.h"
 #include "server/node/peers/cluster_access.h"
 #include "server/node/peers/peer_network.h"
 #include "server/replica/replica.h"
@@ -33,6 +34,7 @@ class MembershipChanges {
     bool strict_reconfig_check = true;
     bool auto_promote_learners = false;
     base::Nanos election_timeout{0};
+    base::Nanos request_timeout{0};
   };
   // `members` is the whole cluster after the change.
   using Callback = absl::AnyInvocable<void(Error, std::vector<Member> members)>;
@@ -44,7 +46,7 @@ class MembershipChanges {
   // An ID for a new member with these URLs that no member has or had.
   uint64_t NewMemberId(const std::vector<std::string>& peer_urls) const;
   void Add(const Member& member, Callback done);
-  // A leader hands over its leadership before it is removed.
+  // A member that runs first turns its clients away (departure.h). A leader also hands over its leadership.
   void Remove(uint64_t id, Callback done);
   void Update(uint64_t id, std::vector<std::string> peer_urls, Callback done);
   // Makes a read replica of a learner. Errors: kMemberNotFound, kMemberNotLearner, and those of
@@ -68,6 +70,7 @@ class MembershipChanges {
 
   // The error that Remove would have now.
   Error CheckRemove(uint64_t id) const;
+  Departure& departure() { return departure_; }
 
  private:
   struct Repetition;
@@ -78,6 +81,8 @@ class MembershipChanges {
   void ProposeUntilDone(raft::ConfChangeType type, uint64_t id, const ConfChangeContext& context,
                         const std::shared_ptr<Repetition>& repetition);
   void AddBesideReadReplicas(const Member& member, Callback done);
+  bool MayHaveClients(uint64_t id) const;
+  void RemoveWithoutClients(uint64_t id, Callback done);
   void RemoveLeader(uint64_t id, base::Nanos deadline, Callback done);
   void PromoteAsLeader(uint64_t id, Callback done);
   void PromoteIfReady(uint64_t id, PromoteCallback done);
@@ -95,6 +100,7 @@ class MembershipChanges {
   ClusterAccess& cluster_;
   Handover& handover_;
   base::Executor& consensus_;
+  Departure departure_;
   base::Counter promotions_;
   base::CounterFamily failed_promotions_{
       "The total number of failed learner promotions (likely learner not ready) while this member is leader.",

@@ -122,6 +122,7 @@ void OwnMembership::OnRemoved() {
   apply_role_.AssertHeld();
   if (std::exchange(removed_, true)) return;
   LogRemoval(members_.local_id());
+  events_.on_leaving();
   background_.PostAfter(LingerOf(options_), [this] { events_.on_removed(); });
 }
 

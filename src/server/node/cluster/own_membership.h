@@ -35,6 +35,7 @@ class OwnMembership {
     std::function<void()> on_ready;                  // published: the member can serve clients
     std::function<void()> on_removed;                // removed, and the other members know it
     std::function<void(std::string why)> on_failed;  // the member cannot go on. May be empty.
+    std::function<void()> on_leaving = [] {};        // removed; on_removed follows
   };
 
   OwnMembership(Options options, Events events, const Cluster& members, PeerNetwork& network,

@@ -17,6 +17,8 @@ inline constexpr std::string_view kProblems = "/members/problems";    // problem
 inline constexpr std::string_view kFiles = "/members/files";          // snapshot_transfer.h
 inline constexpr std::string_view kSuccessor = "/members/successor";  // failover.h
 inline constexpr std::string_view kFigures = "/members/figures";      // member/figure_relay.h
+inline constexpr std::string_view kLeave = "/members/leave";          // departure.h
+inline constexpr std::string_view kStay = "/members/stay";            // likewise
 inline constexpr std::string_view kHashKv = "/members/hashkv";
 inline constexpr std::string_view kDigest = "/members/digest";           // state_digest.h
 inline constexpr std::string_view kLeadership = "/members/leadership";   // leader_message.h
@@ -41,6 +43,8 @@ inline constexpr std::string_view kAll[] = {kMembers,
                                             kJoinAsReplicaPath,
                                             kBecomeReplicaPath,
                                             kFiles,
+                                            kLeave,
+                                            kStay,
                                             kSuccessor};
 
 }  // namespace kvd::server::peer_path

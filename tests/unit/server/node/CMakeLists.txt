@@ -10,7 +10,7 @@ kvd_test(server_node_availability_test
   DEPS kvd_sim
   LABELS unit sim)
 kvd_test(server_node_handover_test
-  SOURCES handover_test.cc
+  SOURCES departure_test.cc handover_test.cc
   DEPS kvd_sim
   LABELS unit sim)
 kvd_test(server_node_lost_leader_test
