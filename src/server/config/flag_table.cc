@@ -228,7 +228,7 @@ absl::Span<const Flag> FlagTable() {
     all->push_back(
         {"check-config", kMisc, OddField{true}, kActive,
          "Print the effective settings, their sources and all problems, and exit: with 1 if the start "
-         "would be refused.",
+         "or the peer certificate would be refused.",
          ""});
     all->push_back({"version", kMisc, OddField{true}, kActive, "Print the version and exit.", ""});
     all->push_back({"help", kMisc, OddField{true}, kActive, "Print this text and exit.", ""});

@@ -259,7 +259,10 @@ def saved_forms(starts):
             ("a CA without its first line", True, "BEGIN line is missing", root + other.partition(b"\n")[2]),
             ("a CA in a comment", False, "", other + b"#" + root),
             ("joined, each with a byte order mark", (False, True), "", b"\xef\xbb\xbf".join((b"", other, root))),
-            ("joined without a line end", (False, NO_START), "line of its own", other.rstrip() + root),
+            ("joined without a line end", (False, True), "", other.rstrip() + root),
+            ("joined without a line end, the first one", (False, True), "", root.rstrip() + b"\xef\xbb\xbf" + other),
+            ("joined to a comment", (False, True), "", root.rstrip() + b"# two\n" + other),
+            ("no line end at all", (False, NO_START), "line of its own", other + root.replace(b"\n", b" ")),
             ("an indented CA", (False, NO_START), "indentation", other + b"  " + root.replace(b"\n", b"\n  ")),
             ("a CA in UTF-16", (False, NO_START), "save UTF-16 as UTF-8", other + root.decode().encode("utf-16-le")),
             ("a key among the CAs", (NO_START, True), "", root + starts.root.key_pem()),
@@ -275,7 +278,11 @@ def admission(starts):
     lost, middle = leaf(root), ca(root)
     crl = root.revoke(lost, middle, root)
     check("revocation", [probe(expected, presented, port) for port in ("client", "peer", "metrics") for expected, presented in (
-        (True, None), (False, [lost]), (False, [leaf(middle), middle]), (False, [leaf(root), root]))], crl_file=crl)
+        (True, None), (False, [lost]), (False, [leaf(middle), middle]), ((False, True), [leaf(root), root]))], crl_file=crl)
+    for title, other in (("another CA", ca()), ("a CA of the same name", ca(subject=root.name))):
+        check(f"the serial number in the list of {title}", [probe((False, True), [lost]), probe(False, [leaf(other, serial=lost.serial)])],
+              trusted_ca_file=pki.bundle([root, other]), crl_file=other.revoke(lost))
+    check("a list with a wrong signature", [probe(False, [lost])], crl_file=crl[:-1] + bytes([crl[-1] ^ 1]))
     check("revocation list in PEM", [probe((False, True)), probe(False, [lost])], crl_file=pki.pem("X509 CRL", crl))
     check("damaged revocation list", (False, NO_START), log="no revocation list", crl_file=crl[:-9])
     check("second revocation list without its first line", (False, NO_START), log="BEGIN line is missing",
