@@ -48,7 +48,7 @@ KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_byte
 KVD_SETTING("no-space-auto-disarm", kMember, kActive, bool, no_space_auto_disarm, true,
     "Whether the NOSPACE alarm ends by itself once there is space; in etcd it waits for \"alarm disarm\".")
 KVD_SETTING("no-space-compaction", kMember, kActive, bool, no_space_compaction, true,
-    "Without a retention: compact what is older than ten minutes if that ends a lack of space.")
+    "Without a retention: when space is short, compact by the last one, or else keep ten minutes if that ends the shortage.")
 KVD_SETTING("self-repair", kMember, kActive, bool, self_repair, true,
     "Whether a member whose database is damaged replaces it by a copy from another voter.")
 KVD_FLAG("memory-limit", kMember, kActive, CUSTOM(SetMemoryLimit, GetMemoryLimit),
