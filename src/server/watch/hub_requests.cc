@@ -239,11 +239,10 @@ bool WatchHub::Core::EndIfForbidden(Stream& stream) {
     return keys;
   });
   if (!refusal) return false;
-  // A client resumes at the last revision that it has heard of. That of a quiet watch may be compacted.
-  for (const auto& [id, watcher] : stream.watchers) {
-    if (watcher.state == Watcher::State::kSynced && watcher.progress_from <= revision_ &&
-        std::min(watcher.progress_from, watcher.next_revision) < store_.compact_revision())
-      SendProgress(stream, id);
+  // A client resumes at the last revision that it was told. If that is compacted, the watch would be lost, so it is
+  // told even if it has not asked for progress.
+  for (auto& [id, watcher] : stream.watchers) {
+    if (watcher.told < store_.compact_revision()) TellProgress(watcher);
   }
   stream.sink->Finish(absl::StatusCode::kUnavailable, *refusal);
   RemoveStream(stream.serial);
