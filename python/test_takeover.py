@@ -50,6 +50,17 @@ class TakeoverTest(unittest.TestCase):
             time.sleep(2.5)
             self.assertIn("k", self.store(), "also if a new process takes over")
 
+    def test_frequent_takeovers_do_not_keep_a_lease_alive(self):
+        serving = self.store()
+        lease = serving.grant_lease(600)
+        for _ in range(8):
+            time.sleep(0.5)
+            successor = self.store()
+            serving.close()
+            serving = successor
+            serving.put("served", "")
+        self.assertLess(serving.describe_lease(lease).remaining, 599)
+
     def test_leases_expire_after_all_processes_have_closed_together(self):
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             directories = [self.data.with_name(f"data{number}") for number in range(6)]

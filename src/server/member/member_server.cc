@@ -380,8 +380,11 @@ bool MemberServer::Impl::Stop() {
     // The first transfer may have failed, or another member that stops may have chosen this one meanwhile.
     node->HandOver(kHandOverLimit);
   }
-  if (node != nullptr && !config.library.has_ports)
+  if (node != nullptr && !config.library.has_ports) {
+    // A process that takes the store over ignores the file, and goes on from the log.
+    node->RecordLeaseTime();
     WriteLeaseEnds(fs, config.MemberDir(), node->term(), node->lessor().Resign());
+  }
   if (backup != nullptr) backup->Stop();
   if (node != nullptr) node->Stop();
   if (clients != nullptr) clients->Close();

@@ -399,12 +399,16 @@ void Node::HandOver(base::Nanos limit) {
   finished.wait_for(limit);
 }
 
-void Node::Stop() {
-  // No other member has taken over, so none may have counted the time of the leases.
+void Node::RecordLeaseTime() {
   auto recorded = std::make_shared<std::promise<void>>();
   const std::future<void> has_time = recorded->get_future();
   lessor_.RecordTime([recorded](bool) { recorded->set_value(); });
   has_time.wait_for(kLeaseTimeLimit);
+}
+
+void Node::Stop() {
+  // No other member has taken over, so none may have counted the time of the leases.
+  RecordLeaseTime();
   integrity_->Stop();
   replica_->Stop();
   hub_->Shutdown(absl::StatusCode::kUnavailable, ErrorText(Error::kStopped));

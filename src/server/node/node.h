@@ -107,6 +107,8 @@ class Node final : public PeerReceiver, public HeaderSource {
   void Start();
   // For a member that stops. If it leads, hands the leadership over to another one. Blocks for at most `limit`.
   void HandOver(base::Nanos limit);
+  // If this member leads, writes to the log how much time its leases have used. Blocks briefly. Stop does it too.
+  void RecordLeaseTime();
   // Fails every waiting request, and writes the last state to the disk. Blocks for at most 5 seconds. The
   // caller then stops the executors, and destroys the node after that.
   void Stop();
