@@ -75,6 +75,8 @@ void Caretaker::Judge(Machine& machine, const Machine::Exit& exit) {
   if (kind == EndKind::kPowerLoss) return world_.Count(Occurrence::kStartInterrupted);
   if (kind == EndKind::kRefused) {
     world_.Count(Occurrence::kStartRefused);
+    if (absl::StrContains(exit.end.why.message(), "could cause a split brain"))
+      world_.Count(Occurrence::kStartBarred);
     if (!absl::StrContains(exit.end.why.message(),
                            fleet_.has_cluster_file() ? "member.broken" : " member recover "))
       return;

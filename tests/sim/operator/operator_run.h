@@ -17,7 +17,7 @@
 //   old ID            under state `auto`, a wiped member gets a new ID
 //   stays out         with a cluster file, a removed member keeps its data, and records its removal
 //   refused start     a refused start leaves the data directory as it was, unless it cancels a recovery
-//   successor         exactly one recovered member serves, with a higher term, and the old members stop
+//   successor         exactly one recovered member serves, with a higher term, and the members that it lists stop
 //   false alarm       only a member that the step has damaged, removed or left in a minority exits
 //   no advice         such a member serves again or exits, if its data name a majority of the serving members
 //   difference        a member whose database differs stops serving within 10 seconds

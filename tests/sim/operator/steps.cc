@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "operator/faults.h"
 #include "server/node/integrity/repair.h"
+#include "server/recovery/succession.h"
 #include "storage/store.h"
 
 namespace kvd::sim {
@@ -288,19 +289,23 @@ void Steps::FailOver() {
   CheckSuccessor(chosen, old_history, term);
 }
 
-void Steps::CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term) {
+void Steps::CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term, bool may_be_unknown) {
   if (!world_.RunUntil([&] { return successor.serving() != nullptr; }, seconds(10)))
     return world_.verdict().Fail("successor", "it does not serve: " + fleet_.Describe());
   if (successor.node()->term() <= term) world_.verdict().Fail("successor", "the term has fallen");
+  const bool is_unknown =
+      may_be_unknown && !server::Supersedes(successor.node()->failover().succession(), old_history);
   fleet_.Want(successor.disk().choice);
   successor.Trust();
   Pause(seconds(4));
   fleet_.network().Heal();
   for (Machine& machine : fleet_.machines()) machine.care.held = false;
   world_.RunFor(seconds(4));
-  for (const Machine& machine : fleet_.machines()) {
-    if (machine.history() == old_history)
-      world_.verdict().Fail("successor", machine.name() + " goes on in the old history");
+  for (Machine& machine : fleet_.machines()) {
+    if (machine.history() != old_history) continue;
+    if (!is_unknown) world_.verdict().Fail("successor", machine.name() + " goes on in the old history");
+    // It has started while the successor was down, so the operator has to end its side.
+    machine.care.to_recover = true;
   }
 }
 
@@ -316,6 +321,11 @@ void Steps::Recover() {
     Hold(machine);
   }
   const Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/true);
+  const bool on_empty_disk = chosen.size() == 1 && random_.Chance(0.4);
+  if (on_empty_disk) {
+    world_.Count(Occurrence::kRecoverOnEmptyDisk);
+    chosen.front()->ReplaceDisk(std::make_unique<MachineDisk>());
+  }
   for (Machine* machine : chosen) {
     backups_.Recover(command, *machine);
     Pause(seconds(1));
@@ -340,7 +350,7 @@ void Steps::Recover() {
   if (served.size() != 1)
     return world_.verdict().Fail("successor",
                                  absl::StrCat(served.size(), " have served: ", fleet_.Describe()));
-  CheckSuccessor(**served.begin(), old_history, term);
+  CheckSuccessor(**served.begin(), old_history, term, /*may_be_unknown=*/on_empty_disk);
 }
 
 void Steps::RecoverBesideQuorum() {

@@ -56,7 +56,8 @@ class Steps {
   void Recover();
   void RecoverBesideQuorum();
   // Lets the old machines run, and checks what a successor promises. `term`: of the old history.
-  void CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term);
+  // `may_be_unknown`: neither the source nor the disk of the successor need show that history.
+  void CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term, bool may_be_unknown = false);
   void Leave();
   void MoveOne();
   void FailStart();

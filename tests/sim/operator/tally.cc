@@ -34,6 +34,8 @@ std::string_view NameOf(Occurrence what) {
       return "step: recover one machine";
     case Occurrence::kRecoverSeveral:
       return "step: recover several machines";
+    case Occurrence::kRecoverOnEmptyDisk:
+      return "step: recover on an empty disk";
     case Occurrence::kRecoverBesideQuorum:
       return "step: recover beside a quorum";
     case Occurrence::kFailover:
@@ -76,6 +78,8 @@ std::string_view NameOf(Occurrence what) {
       return "outcome: restored from the archive";
     case Occurrence::kArchiveRefused:
       return "outcome: the archive cannot restore the point";
+    case Occurrence::kStartBarred:
+      return "outcome: a start is refused, because another side serves";
     case Occurrence::kStartRefused:
       return "outcome: start refused";
     case Occurrence::kStartInterrupted:
