@@ -252,12 +252,10 @@ absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& ow
       config, StartCheck::kCluster,
       absl::FailedPreconditionError(base::StrCat(
           "the member at ", absl::StrJoin(other_side, ","),
-          " serves a recovery or a copy of this cluster, so this start could cause a split brain. This "
-          "member "
-          "cannot tell how many revisions only it has; its data are unchanged. To keep them, stop the "
-          "members of "
-          "that side (`systemctl disable --now kvd`), and start this member again. To join that side without "
-          "them: `",
+          " serves a recovery or a copy of this cluster, so this start could cause a split brain. "
+          "This member cannot tell how many revisions only it has; its data are unchanged. "
+          "To keep them, stop the members of that side (`systemctl disable --now kvd`), and start this "
+          "member again. To join that side without them: `",
           RecoverCommand(config, theirs.value_or(RemoteCluster()).members, 0), "`")));
 }
 

@@ -31,7 +31,8 @@ std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t
 
 // Checks a start with the operator's --force-new-cluster, and returns the event that makes it a recovery. There is none
 // for a copy, and if the flag was only left in the settings of a member that is still alone, wherever it runs.
-// `state` and `store`: as inspected. A quorum of the others leaves the file member/forced. Errors: also kFailedPrecondition and kCancelled.
+// `state` and `store`: as inspected. A quorum of the others may leave the file member/forced.
+// Errors: also kFailedPrecondition and kCancelled.
 absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
     const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
     const DataVersion& version, const BootstrapEnvironment& environment);

@@ -109,9 +109,10 @@ void Problems::ListUnreached(kvdpb::Details& details) const {
 void Problems::OfPeers(const Add& add) const {
   if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
     add("rivalSuccessor",
-        base::StrCat("and the member at ", rival,
-                     " take different writes: one side was recovered at other addresses, is a copy, or has "
-                     "begun empty"),
+        base::StrCat(
+            "and the member at ", rival,
+            " take different writes (split brain): one side was recovered at other addresses or without "
+            "knowing the other, is a copy, or has begun empty"),
         std::string(kHowToEndASide));
   }
   if (node_.duties().StopsArchive()) {
