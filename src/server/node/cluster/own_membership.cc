@@ -15,9 +15,6 @@ namespace {
 constexpr base::Nanos kPublishRetry = std::chrono::milliseconds(500);
 // How long a removed member still answers the others (ETCD: stopWithDelay).
 constexpr base::Nanos kRemovedLinger = std::chrono::seconds(1);
-// How long a few members must say that this one was removed, while the others are silent. It is longer than a
-// machine takes to restart.
-constexpr base::Nanos kToldRemovedByFew = std::chrono::minutes(5);
 // A member that refuses this one is asked again at least this often.
 constexpr base::Nanos kToldPause = std::chrono::seconds(30);
 // A member that refuses this one says so ten times a second. After this time it may have got the right data.
@@ -128,7 +125,7 @@ void OwnMembership::OnRemoved() {
 
 // A member that was removed while it was away learns it only from the answers of the others. But a single
 // member can be wrong or hostile, and must not end the rest of the cluster. So most others must say so.
-// If they are silent, they may have been removed as well; then the few are believed after some time.
+// The few may belong to another history, so the silence of the rest proves nothing.
 void OwnMembership::OnToldRemoved(uint64_t by) {
   background_role_.AssertHeld();
   const std::shared_ptr<const ClusterView> view = WithoutOtherReplicas(members_.View());
@@ -137,23 +134,15 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
   std::erase_if(told_removed_, [&](const auto& told) {
     return now > told.second + kToldPause || view->Find(told.first) == nullptr;
   });
-  if (told_removed_.empty()) uncontradicted_since_ = now;
   const bool first_time = told_removed_.insert_or_assign(by, now).second;
 
-  // A leader has a majority that follows it. If it is removed, it applies that itself or loses the majority.
-  const bool leads = cluster_.is_leader();
-  bool contradicted = leads;
-  for (const auto& [id, member] : view->members) {
-    contradicted |=
-        id != view->local_id && !told_removed_.contains(id) && network_.ActiveSince(id).has_value();
-  }
-  if (contradicted) uncontradicted_since_ = now;
   const size_t others = view->members.size() - view->members.count(view->local_id);
   const auto recent = std::count_if(told_removed_.begin(), told_removed_.end(), [now](const auto& told) {
     return now <= told.second + kMismatchLifetime;
   });
   const bool most = static_cast<size_t>(recent) > others / 2;
-  if (!leads && (most || now >= uncontradicted_since_ + kToldRemovedByFew)) {
+  // A leader has a majority that follows it. If it is removed, it applies that itself or loses the majority.
+  if (most && !cluster_.is_leader()) {
     if (ready()) return apply_.Post([this] { OnRemoved(); });
     // A restored member has the ID of a founder, which the members that are not restored yet may have removed. If it
     // publishes itself meanwhile, it belongs to the new cluster.
@@ -166,7 +155,7 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
   } else if (first_time) {
     KVD_LOG(kWarn,
             "a member says that this one was removed from the cluster, but most others do not: compare what "
-            "'kvctl member list' says at each member",
+            "'kvctl member list' says at each member, and stop this one if it was removed",
             {"local-member-id", base::HexId(view->local_id)}, {"remote-peer-id", base::HexId(by)});
   }
 }

@@ -84,8 +84,6 @@ class OwnMembership {
   std::set<uint64_t> in_other_cluster_ ABSL_GUARDED_BY(background_role_);
   // Members that say that this one was removed, with the time of their latest answer.
   std::map<uint64_t, base::Nanos> told_removed_ ABSL_GUARDED_BY(background_role_);
-  // Since when some say so and no other member is connected.
-  base::Nanos uncontradicted_since_ ABSL_GUARDED_BY(background_role_){0};
 
   std::atomic<bool> ready_{false};
   std::atomic<bool> is_learner_{false};

@@ -84,17 +84,6 @@ TEST_F(ToldRemovedTest, ByTheOnlyFollower_LeaderGoesOn) {
   EXPECT_EQ(ended_, 0);
 }
 
-TEST_F(ToldRemovedTest, ByOneMember_WhileTheOtherRestarts_GoesOn) {
-  StartClusterOf(3);
-  for (int i = 0; i < 10; ++i) {
-    network_.active = {};
-    Tell({2}, minutes(4));
-    network_.active = {3};
-    Tell({2}, seconds(10));
-  }
-  EXPECT_EQ(ended_, 0);
-}
-
 TEST_F(ToldRemovedTest, ByStrangers_GoesOn) {
   StartClusterOf(2);
   Tell({7, 8, 1}, minutes(20));
@@ -136,13 +125,11 @@ TEST_F(ToldRemovedTest, ByMembersThatNoLongerSaySo_GoesOn) {
   EXPECT_EQ(ended_, 0);
 }
 
-// Members 3 to 5 were removed as well and do not run any more.
-TEST_F(ToldRemovedTest, ByTheOnlyMemberThatIsLeft_EndsAfterSomeTime) {
+// Member 2 may be a forced copy, while the others are only down.
+TEST_F(ToldRemovedTest, ByOneMember_WhileTheOthersAreSilent_GoesOn) {
   StartClusterOf(5);
-  Tell({2}, minutes(1));
+  Tell({2}, minutes(20));
   EXPECT_EQ(ended_, 0);
-  Tell({2}, minutes(10));
-  EXPECT_EQ(ended_, 1);
 }
 
 class IgnoredTables final : public MemberStore {
