@@ -318,6 +318,8 @@ kvd_conformance_test(descriptors 120 short)
 kvd_conformance_test(descriptors 900 long)
 kvd_conformance_test(floods 200 short)
 kvd_conformance_test(floods 900 long)
+kvd_conformance_test(memory_limit 200 short)
+kvd_conformance_test(memory_limit 2400 long)
 kvd_conformance_test(list_storm 1800 large)
 
 kvd_conformance_test(authentication 200 short)
@@ -346,7 +348,7 @@ foreach(release 3.5 3.6 3.7)
 endforeach()
 
 # They are about memory, which a sanitizer keeps.
-set_property(TEST conformance_scale conformance_floods_short APPEND PROPERTY LABELS unsanitized)
+set_property(TEST conformance_scale conformance_floods_short conformance_memory_limit_short APPEND PROPERTY LABELS unsanitized)
 
 kvd_core_tests(conformance_ etcdctl_matrix python_etcd3 bootstrap_static bootstrap_dns bootstrap_etcd_discovery tls kill_rounds
   operators_walk backup_guide)
@@ -376,7 +378,7 @@ kvd_long_tests(kubernetes conformance_ undo_kubernetes undo_operators_plain undo
 kvd_long_tests(kubeadm conformance_ kubeadm_new kubeadm_takeover kubeadm_upgrade kubeadm_migrate kubeadm_recover)
 kvd_long_tests(helm conformance_ helm_cluster_all locked_ports_chart chart_upgrades)
 kvd_long_tests(clients conformance_ locked_ports_long)
-kvd_long_tests(load conformance_ descriptors_long floods_long list_storm_large)
+kvd_long_tests(load conformance_ descriptors_long floods_long list_storm_large memory_limit_long)
 kvd_long_tests(machines conformance_ install_step years_names years_guides years_addresses years_five years_replaced)
 kvd_long_tests(monitoring conformance_ metrics alerts)
 kvd_long_tests(packages conformance_ package_scripts own_service_takeover own_service_migrate helm_chart)

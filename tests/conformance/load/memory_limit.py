@@ -21,6 +21,7 @@ import threading
 import time
 import urllib.request
 from collections.abc import Iterator
+from typing import Self
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import metrics, testing
@@ -146,6 +147,14 @@ class Bystander(threading.Thread):
         self.stopped = threading.Event()
         self.failure: Exception | None = None
 
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stopped.set()
+        self.join()
+
     def run(self) -> None:
         value = bytes(self.flood.value_bytes)
         try:
@@ -189,22 +198,20 @@ def send(member: FloodedMember, flood: Flood, seconds: float, until_ends: int | 
 def endure(cluster: Cluster, flood: Flood, seconds: float, until_ends: int | None = None) -> tuple[int | None, Crowd | None, list[str]]:
     """Floods the first member. Returns its peak, or None if it was killed, the clients, and what else went wrong."""
     member, others = cluster.members[0], [] if flood.quorum else cluster.members[1:]
-    prepare(member, flood.value_bytes)
-    member.take_peak()
-    for other in others:
-        other.pause()
-    bystander, crowd, faults = Bystander(member, flood), None, []
-    bystander.start()
+    crowd, faults = None, []
     try:
-        crowd = send(member, flood, seconds, until_ends)
+        prepare(member, flood.value_bytes)
+        member.take_peak()
+        with contextlib.ExitStack() as stack:
+            bystander = stack.enter_context(Bystander(member, flood))
+            for other in others:
+                other.pause()
+                stack.callback(other.resume)
+            crowd = send(member, flood, seconds, until_ends)
+        if bystander.failure:
+            faults.append(f"a small call of another client has failed: {bystander.failure!r}")
     except (OSError, AssertionError) as failure:
-        faults.append(f"a client cannot connect: {failure!r}")
-    bystander.stopped.set()
-    for other in others:
-        other.resume()
-    bystander.join()
-    if bystander.failure:
-        faults.append(f"a small call of another client has failed: {bystander.failure!r}")
+        faults.append(f"the flood cannot begin: {failure!r}")
 
     def is_idle() -> bool:
         with contextlib.suppress(OSError, AssertionError):

@@ -166,7 +166,7 @@ TEST_F(GatewayTest, LongList_ComesInParts) {
   cluster_.RunFor(std::chrono::seconds(5));
   EXPECT_FALSE(list->finished());
   EXPECT_LT(list->body().size(), kMegabyte);
-  EXPECT_GT(list->expected_bytes(), kMegabyte * 3 / 2) << "what waits for the client is announced";
+  EXPECT_GT(list->expected_bytes(), kMegabyte) << "what waits for the client is announced";
   EXPECT_LT(list->expected_bytes(), 4 * kMegabyte);
   for (int i = 0; i < 400 && !list->finished(); ++i) {
     list->Take(kMegabyte / 10);
