@@ -28,8 +28,10 @@ bool IsPlantedFile(const std::string& path, const struct stat& file) {
 bool CopyAccess(const std::string& old, const struct stat& wanted, int fd) {
   struct stat has {};
   if (fstat(fd, &has) != 0) return false;
+  // After `chown USER`, the files have a group that this user cannot give. It matters only if it has rights of its own.
+  const bool group_matters = (wanted.st_mode & S_IRWXG) >> 3 != (wanted.st_mode & S_IRWXO);
   if ((has.st_uid != wanted.st_uid || has.st_gid != wanted.st_gid) &&
-      fchown(fd, wanted.st_uid, wanted.st_gid) != 0)
+      fchown(fd, wanted.st_uid, wanted.st_gid) != 0 && (has.st_uid != wanted.st_uid || group_matters))
     return false;
   constexpr char kAcl[] = "system.posix_acl_access";
   std::string acl(XATTR_SIZE_MAX, '\0');

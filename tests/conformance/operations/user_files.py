@@ -158,6 +158,14 @@ def owners_and_modes():
     assert replaced(["next.yaml"], "kvutl", "cluster-file", named, "--name=b", "--output=next.yaml", mode=0o644) == kept
     run("kvutl", "export", "mounted", "--to-etcd", "of-etcd")
     assert replaced(["of-etcd/member/snap/db"], "kvutl", "defrag", "--data-dir=of-etcd") == kept
+    # As for a user who owns the file, but is not in its group.
+    testing.need_program("setpriv")
+    os.chown("of-etcd/member/snap/db", 0, 5678)
+    unprivileged = ("setpriv", "--bounding-set=-chown", "kvutl", "defrag", "--data-dir=of-etcd")
+    assert subprocess.run(unprivileged, capture_output=True, timeout=60, check=False).returncode != 0
+    os.chmod("of-etcd/member/snap/db", 0o600)
+    run(*unprivileged)
+    assert access("of-etcd/member/snap/db") == (0, 0, 0o600)
     renew = (os.path.join(DEPLOY, "certificates/make-certificates.sh"), "pki", "client", "app")
     run(*renew)
     assert replaced(["pki/app.key", "pki/app.pem"], *renew) == kept
