@@ -38,6 +38,13 @@ def forgotten_values(new_release):
         testing.step(f"{', '.join(forgotten)} ends only on purpose")
 
 
+def open_port(release):
+    urls = {"extraEnvVars[0].name": "ETCD_LISTEN_CLIENT_URLS", "extraEnvVars[0].value": r"http://0.0.0.0:2379\,http://127.0.0.1:4001"}
+    for values in (urls, urls, {"containerPorts.client": "3379"}):
+        assert release.apply(values) == "", values
+    testing.step("a port that was open is no reason to refuse, also with a second URL or a new number")
+
+
 def password_with_line_end(release):
     """The variable makes the release look like Bitnami's, whose image drops the line end of its password file."""
     values = {"auth.rbac.existingSecret": "root"}
@@ -56,6 +63,7 @@ def main():
     testing.enter_own_network(API_HOST)
     with Scratch() as scratch, chart_on_api_server(args, scratch) as new_release:
         forgotten_values(new_release)
+        open_port(new_release())
         password_with_line_end(new_release())
 
 

@@ -119,8 +119,9 @@ extraArgs, extraEnvVars: the members would lose {{ . }}. {{ $keep }}, or give it
 {{- with lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace (include "kvd.set.name" $voters) }}
 {{- $open := list }}
 {{- range .spec.ingress }}{{ if not .from }}{{ range .ports }}{{ $open = append $open (int .port) }}{{ end }}{{ end }}{{ end }}
-{{- $port := regexFind "[0-9]+$" (toString $has.ETCD_LISTEN_CLIENT_URLS) | default $values.containerPorts.client | int }}
-{{- if not (has $port $open) }}
+{{- $port := $values.containerPorts.client }}
+{{- range (first $.live.spec.template.spec.containers).ports }}{{ if eq (toString .name) "client" }}{{ $port = .containerPort }}{{ end }}{{ end }}
+{{- if not (has (int $port) $open) }}
 networkPolicy: every pod would reach the client port. {{ $keep }}, or set networkPolicy.allowExternal to true.
 {{- end }}
 {{- end }}
