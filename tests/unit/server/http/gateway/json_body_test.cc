@@ -21,7 +21,7 @@ TEST(JsonBodyTest, ThreadsThatAddAtTheSameTime_DoNotMixTheirMessages) {
   auto call = std::make_shared<FakeHttpCall>("/v3/watch", "", io);
   const auto body = JsonBody::New(call, *etcdserverpb::WatchResponse::descriptor(), JsonBody::Form::kLines);
   absl::Notification ended;
-  io.Post([&] { body->Start(0, [&](net::StatusCode) { ended.Notify(); }); });
+  io.Post([&] { body->Start([&](net::StatusCode) { ended.Notify(); }); });
   std::vector<std::thread> threads;
   for (size_t thread = 0; thread < kThreads; ++thread) {
     threads.emplace_back([&body, thread] {
