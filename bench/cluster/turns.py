@@ -23,10 +23,12 @@ from lib.cluster import Implementation
 
 KEYS = ["--keys", "10000"]
 ONE_CLIENT = ["--connections", "1", "--streams", "1"]
+FIRST_LEASE, LEASES = 10_000_000, 10_000
 MEASURES = {
     "get_linearizable": ["get"],
     "get_serializable": ["get", "--serializable"],
     "get_1_client": ["get", "--serializable", *ONE_CLIENT],
+    "renewals": ["keepalive", "--first", str(FIRST_LEASE), "--leases", str(LEASES)],
     "put_1_client": ["put", *ONE_CLIENT],
     # The last, because it leaves each build with other files to read and to compact.
     "put_256_in_flight": ["put"],
@@ -79,6 +81,8 @@ def main() -> None:
         for session in sessions:
             session.run("fill", *KEYS)
         for name in args.measures:
+            for session in sessions if name == "renewals" else ():
+                session.run("lease-grant", "--first", FIRST_LEASE, "--count", LEASES)
             compare(sessions, name, args.rounds)
 
 
