@@ -235,6 +235,19 @@ class MistakeTest(unittest.TestCase):
         kvd.recover(self.directory / "backup", self.directory / "data")
         self.assertEqual({path.stat().st_uid for path in (self.directory / "data/member").rglob("*")}, {NOBODY})
 
+    def test_a_recovery_does_not_turn_authentication_off(self):
+        with self.store(user="root", password="r", flags=["--bcrypt-cost=4"]) as store:
+            store.snapshot(self.directory / "open")
+            store.add_user("root", "r")
+            store.add_role("root")
+            store.grant_role("root", "root")
+            store.enable_auth()
+            store.snapshot(self.directory / "locked")
+        self.assertRaisesRegex(kvd.FailedPreconditionError, "authentication is on", kvd.recover, self.directory / "open",
+                               self.directory / "data")
+        kvd.recover(self.directory / "locked", self.directory / "data")
+        self.assertTrue(self.store(user="root", password="r").is_auth_enabled())
+
     def test_a_short_first_run_leaves_an_archive_that_restores(self):
         archive = self.directory / "archive"
         archive.mkdir()

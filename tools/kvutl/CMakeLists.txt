@@ -21,7 +21,6 @@ add_library(kvutl_lib STATIC
   salvage_command.cc
   salvage_replay.cc
   snapshot_commands.cc
-  stored_auth.cc
   take_back_command.cc
   version_command.cc)
 target_include_directories(kvutl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})

@@ -14,7 +14,6 @@
 #include "server/recovery/past.h"
 #include "server/recovery/point_in_time.h"
 #include "server/recovery/restoration.h"
-#include "stored_auth.h"
 
 namespace kvd::utl {
 namespace {
@@ -69,6 +68,7 @@ class RestoreCommand final : public Command {
     absl::StatusOr<server::RestoreRequest> request = member_.Request();
     if (!request.ok()) return FailedWith(request.status());
     request->skip_hash_check = skip_hash_check_;
+    request->may_turn_auth_off = turns_auth_off_;
     std::optional<ctl::Progress> progress;
     request->on_progress = [&](uint64_t total_bytes) {
       if (total_bytes == 0) return progress.reset();
@@ -120,8 +120,7 @@ class RestoreCommand final : public Command {
       if (!facts.ok()) return facts.status();
       return facts->members;
     };
-    absl::Status chosen = member_.ChooseVoters({.members = members}, request);
-    if (chosen.ok() && request.in_place && !turns_auth_off_) chosen = CheckBackupKeepsAuth(path, request);
+    const absl::Status chosen = member_.ChooseVoters({.members = members}, request);
     return chosen.ok() ? server::RestoreBackup(path, request) : chosen;
   }
 
@@ -131,9 +130,7 @@ class RestoreCommand final : public Command {
     RestoreSource source{.is_own_archive = server::WritesArchive(request.member, archive_.url())};
     if (source.is_own_archive)
       source.members = [&] { return server::NewestMembers(**from, timeline_, request); };
-    absl::Status chosen = member_.ChooseVoters(source, request);
-    if (chosen.ok() && request.in_place && !turns_auth_off_)
-      chosen = CheckArchiveKeepsAuth(**from, wanted, request);
+    const absl::Status chosen = member_.ChooseVoters(source, request);
     return chosen.ok() ? server::RestoreArchive(**from, wanted, request) : chosen;
   }
 

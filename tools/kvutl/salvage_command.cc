@@ -22,7 +22,6 @@
 #include "server/restore/file_owner.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage/salvage.h"
-#include "stored_auth.h"
 #include "wal/entry_index.h"
 
 namespace kvd::utl {
@@ -168,7 +167,8 @@ class SalvageCommand final : public Command {
     // Authentication cannot be on without the user root.
     std::string root;
     may_have_lost_auth_ =
-        !HasAuthOn(state) && (salvaged_.lacks_auth_switch || salvaged_.lacks_position || !of_log.ok()) &&
+        !server::HasAuthOn(state) &&
+        (salvaged_.lacks_auth_switch || salvaged_.lacks_position || !of_log.ok()) &&
         (salvaged_.lacks_users || state.GetTable(storage::Table::kAuthUsers, "root", &root));
     if (!state.damage().empty()) return absl::DataLossError(state.damage());
     if (state.applied().index == 0)

@@ -139,6 +139,18 @@ absl::Status NewDirectory::CheckIsNewest(int64_t revision) const {
       request_.member.library.is_embedded ? "to_revision=" : "--to-revision ", revision));
 }
 
+absl::Status NewDirectory::CheckKeepsAuth() const {
+  if (!old_ || !old_->has_auth_on || source_.has_auth_on || request_.may_turn_auth_off)
+    return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      base::StrCat("authentication is on in ", old_->member_dir,
+                   ", and off in the state to restore, so clients would need no login. Nothing has changed. "
+                   "Restore a later "
+                   "state. Or repeat this with ",
+                   request_.member.library.is_embedded ? "an empty data_dir" : "--turn-auth-off",
+                   ", and keep the clients away until you have turned authentication on again"));
+}
+
 Past NewDirectory::ReadPast(Evidence evidence) const {
   if (request_.voters) evidence.old_data.Add(request_.voters->members);
   Past past = request_.is_copy ? PastOfCopy(request_.member, evidence) : PastOf(request_.member, evidence);
@@ -183,6 +195,7 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   }
   absl::Status is_wanted = CheckIsOwnHistory(source, evidence);
   if (is_wanted.ok() && source.newest_revision) is_wanted = CheckIsNewest(*source.newest_revision);
+  if (is_wanted.ok()) is_wanted = CheckKeepsAuth();
   if (!is_wanted.ok()) return is_wanted;
 
   const auto choose = [&](int64_t in_backup) -> absl::StatusOr<FirstState> {

@@ -42,6 +42,7 @@ class NewDirectory {
   Past ReadPast(Evidence evidence) const;
   absl::Status CheckIsOwnHistory(const Source& source, const Evidence& evidence) const;
   absl::Status CheckIsNewest(int64_t revision) const;
+  absl::Status CheckKeepsAuth() const;
   // What the old data have beyond the source at this revision; empty if nothing.
   std::string NewerInOldData(int64_t revision) const;
 

@@ -25,6 +25,8 @@ namespace kvd::server {
 namespace {
 
 constexpr std::string_view kAuthRevisionKey = "authRevision";
+constexpr std::string_view kAuthSwitchKey = "authEnabled";
+constexpr std::string_view kSwitchedOn = "\1";
 
 uint64_t StoredNumber(std::string_view value) {
   return value.size() == sizeof(uint64_t) ? base::LoadBigEndian64(value.data()) : 0;
@@ -32,6 +34,7 @@ uint64_t StoredNumber(std::string_view value) {
 
 void NoteRow(std::string_view bucket, std::string_view key, std::string_view value, BackupFacts& facts) {
   if (bucket == "auth" && key == kAuthRevisionKey) facts.auth_revision = StoredNumber(value);
+  if (bucket == "auth" && key == kAuthSwitchKey) facts.has_auth_on = value == kSwitchedOn;
   if (bucket == "meta" && key == "term") facts.past.term = StoredNumber(value);
   if (bucket.starts_with("members")) facts.member_ids.insert(ParseHexId(key).value_or(0));
   if (bucket == "members") {
@@ -80,6 +83,7 @@ absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
   facts.revision = store.current_revision();
   if (std::string value; store.GetTable(storage::Table::kAuth, kAuthRevisionKey, &value))
     facts.auth_revision = StoredNumber(value);
+  facts.has_auth_on = HasAuthOn(store);
   if (facts.history == 0) facts.history = NewestHistoryIn(store);
   facts.members = MembersIn(store).members;
   facts.past.Add(facts.members);
@@ -141,6 +145,11 @@ void Past::Add(const std::vector<Member>& members) {
     const std::set<std::string> urls(member.peer_urls.begin(), member.peer_urls.end());
     Add(Past{.peer_urls = urls, .home_urls = urls});
   }
+}
+
+bool HasAuthOn(const storage::Store& store) {
+  std::string value;
+  return store.GetTable(storage::Table::kAuth, kAuthSwitchKey, &value) && value == kSwitchedOn;
 }
 
 absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup) {

@@ -40,12 +40,15 @@ struct Past {
   kvdpb::Standing source = {};  // history and record of the backup that is restored; Add leaves it alone
 };
 
+bool HasAuthOn(const storage::Store& store);
+
 struct BackupFacts {
   Past past;  // without the revision, which takes a read of all keys
   std::vector<Member> members;
   std::set<uint64_t> member_ids;  // also of removed members
   uint64_t history = 0;
   uint64_t auth_revision = 0;
+  bool has_auth_on = false;
   Succession succession;
 };
 // Errors: kDataLoss if the file is not an intact database; I/O errors.
@@ -65,6 +68,7 @@ struct MemberFacts {
   int64_t revision = 0;
   int64_t committed_revision = 0;  // after the entries that are known to be committed
   uint64_t auth_revision = 0;
+  bool has_auth_on = false;
   Succession succession;
   bool is_superseded = false;  // and knows it
   absl::Status failure;        // why a part of the data cannot be read; the member may then have had more

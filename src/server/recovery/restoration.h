@@ -31,7 +31,8 @@ struct RestoreRequest {
   // How much the operator wants the revision to be raised; nothing if the restore chooses.
   std::optional<int64_t> given_raise = std::nullopt;
   bool skip_hash_check = false;
-  bool in_place = false;  // as in StagedDirectory
+  bool may_turn_auth_off = false;  // the source may have authentication off although the old data have it on
+  bool in_place = false;           // as in StagedDirectory
   // For a restore that runs without an operator: it refuses a state that the archive shows as restored before, unless
   // this is the archive's newest history. So the consent of the operator holds only once.
   std::optional<std::string> again_over = std::nullopt;
