@@ -71,8 +71,8 @@ class Client:
         if self.is_http2:
             self.requests = self.streams(call, count, timeout)
         elif self.protocol == "WebSocket":
-            head = (f"GET {call.path} HTTP/1.1\r\n{lines}Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
-                    "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
+            head = (f"GET {call.path} HTTP/1.1\r\n{lines}Connection: Upgrade\r\nUpgrade: websocket\r\n"
+                    "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
             size = len(call.json)
             length = (bytes([0x80 | size]) if size < 126 else b"\xfe" + struct.pack(">H", size) if size < 1 << 16
                       else b"\xff" + struct.pack(">Q", size))
@@ -85,8 +85,8 @@ class Client:
         """The frames of the calls, some at a time. None while the server's window is closed."""
         is_grpc = self.protocol == "gRPC"
         head = b"".join(literal(*field) for field in (
-            (":method", "POST"), (":scheme", "http"), (":path", call.method if is_grpc else call.path), (":authority", "127.0.0.1"),
-            ("content-type", "application/grpc" if is_grpc else "application/json"), *fields))
+            (":method", "POST"), (":scheme", "http"), (":path", call.method if is_grpc else call.path),
+            (":authority", "127.0.0.1"), ("content-type", "application/grpc" if is_grpc else "application/json"), *fields))
         body, frames = memoryview(http2.framed(call.message) if is_grpc else call.json), b""
         for stream in range(1, 2 * count, 2):
             frames += frame(http2.HEADERS, http2.END_HEADERS, stream, head)

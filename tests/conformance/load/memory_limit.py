@@ -1,9 +1,9 @@
 """A member stays below --memory-limit under floods of ordinary calls, and serves the small calls of another client meanwhile.
 
 `short`: one member with a limit of 256 MiB, and a few fixed floods.
-`long`: one of three members runs with default settings in a cgroup of 512 MiB. A seed (TEST_SEED) chooses each flood: its protocol and
-call, the number of connections, the sizes of requests and values, deadlines, whether the clients read, TLS, and the quorum.
-FLOODS=3,17 in the environment runs only these of the seed's floods.
+`long`: one of three members runs with default settings in a cgroup of 512 MiB. A seed (TEST_SEED) chooses each flood:
+its protocol and call, the number of connections, the sizes of requests and values, deadlines, whether the clients read, TLS, and
+the quorum. FLOODS=3,17 in the environment runs only these of the seed's floods.
 """
 import contextlib
 import dataclasses
@@ -66,16 +66,18 @@ class Flood:
         value, text = bytes(self.request_bytes), "x" * self.request_bytes
         key, every = message((1, b"value/0")), message((1, b"value/"), (2, b"value0"))
         as_json, every_json = {"key": b64("value/0")}, {"key": b64("value/"), "range_end": b64("value0")}
+        transaction = message((2, message((2, message((1, b"written"))))), (2, message((1, key))))
         method, request, path, body = {
             "get": (KV + "Range", key + padding, "kv/range", as_json),
             "list": (KV + "Range", every + padding, "kv/range", every_json),
             "streamed list": (KV + "RangeStream", every + padding, "kv/range", every_json),
-            "put": (KV + "Put", message((1, b"written"), (2, value)), "kv/put", {"key": b64("written"), "value": b64(text[:750_000])}),
+            "put": (KV + "Put", message((1, b"written"), (2, value)), "kv/put",
+                    {"key": b64("written"), "value": b64(text[:750_000])}),
             "put that returns the value": (KV + "Put", key + message((4, 1), (5, 1)) + padding, "kv/put",
                                            {**as_json, "prev_kv": True, "ignore_value": True}),
             "put that keeps the value": (KV + "Put", key + message((5, 1)), "kv/put", {**as_json, "ignore_value": True}),
-            "transaction that reads": (KV + "Txn", message((2, message((2, message((1, b"written"))))), (2, message((1, key)))) + padding,
-                                       "kv/txn", {"success": [{"request_put": {"key": b64("written")}}, {"request_range": as_json}]}),
+            "transaction that reads": (KV + "Txn", transaction + padding, "kv/txn",
+                                       {"success": [{"request_put": {"key": b64("written")}}, {"request_range": as_json}]}),
             "watch": ("/etcdserverpb.Watch/Watch", message((1, every)) + padding, "watch", {"create_request": every_json}),
         }[self.kind]
         encoded = (json.dumps(body)[:-1].ljust(self.request_bytes) + "}").encode()
@@ -90,8 +92,8 @@ def random_flood(chance: random.Random) -> Flood:
     protocol = chance.choice(PROTOCOLS[:1] * 2 + PROTOCOLS)
     return Flood(protocol, chance.choice(KINDS), between(1 if protocol in PROTOCOLS[:2] else 100, 2000), between(100, 1_000_000),
                  between(100, chance.choice((200, 1_000_000))), chance.choice(READERS[:1] + READERS),
-                 chance.choice(("none", "none", "deadline", "reset", "leaving")), tls=chance.random() < 0.3, quorum=chance.random() < 0.7,
-                 stall=chance.random() < 0.5)
+                 chance.choice(("none", "none", "deadline", "reset", "leaving")), tls=chance.random() < 0.3,
+                 quorum=chance.random() < 0.7, stall=chance.random() < 0.5)
 
 
 class FloodedMember(Member):
@@ -195,7 +197,8 @@ def send(member: FloodedMember, flood: Flood, seconds: float, until_ends: int | 
     return crowd
 
 
-def endure(cluster: Cluster, flood: Flood, seconds: float, until_ends: int | None = None) -> tuple[int | None, Crowd | None, list[str]]:
+def endure(cluster: Cluster, flood: Flood, seconds: float,
+           until_ends: int | None = None) -> tuple[int | None, Crowd | None, list[str]]:
     """Floods the first member. Returns its peak, or None if it was killed, the clients, and what else went wrong."""
     member, others = cluster.members[0], [] if flood.quorum else cluster.members[1:]
     crowd, faults = None, []
@@ -218,7 +221,8 @@ def endure(cluster: Cluster, flood: Flood, seconds: float, until_ends: int | Non
             return member.metric("kvd_memory_requests_bytes") == 0 and all(one.healthy() for one in cluster.members)
         return False
 
-    wait_until("the member is healthy, and holds nothing for clients that have gone", lambda: not member.alive() or is_idle(), 180, 0.2)
+    wait_until("the member is healthy, and holds nothing for clients that have gone",
+               lambda: not member.alive() or is_idle(), 180, 0.2)
     if member.alive():
         return member.take_peak(), crowd, faults
     # In its cgroup, the same entries of the log could kill it again.
@@ -284,8 +288,9 @@ def long(implementation: Implementation) -> None:
             peak, crowd, found = endure(cluster, flood, 4)
             if peak and peak >= limit:
                 found.append(f"{peak // MIB} MiB are above the limit")
-            received = f"{crowd.received_bytes() // MIB} MiB received, {dict(crowd.ends)}, {crowd.closed()} closed" if crowd else ""
-            testing.step(f"{number}: {peak // MIB if peak else 'KILLED'} MiB for {dataclasses.astuple(flood)[:-1]}; {received} {found or ''}")
+            testing.step(f"{number}: {peak // MIB if peak else 'KILLED'} MiB for {dataclasses.astuple(flood)[:-1]} {found or ''}")
+            if crowd:
+                testing.step(f"    {crowd.received_bytes() // MIB} MiB received, {crowd.closed()} closed, {dict(crowd.ends)}")
             peaks.append(peak)
             faults += [f"flood {number}: {fault}" for fault in found]
     testing.step(f"the largest peak is {max(filter(None, peaks), default=0) // MIB} MiB, and the limit {limit // MIB} MiB; "
