@@ -59,9 +59,13 @@ bool RevisionTimes::Record(int64_t revision, base::Nanos kept, const KeyRetentio
     wall_offset_ = WallOffset();
     has_changed = true;
   }
-  if (!samples_.empty() &&
-      (revision <= samples_.back().revision || AgeOf(samples_.back()) < kept / kSamplesPerRetention))
-    return has_changed;
+  if (!samples_.empty()) {
+    const Sample& last = samples_.back();
+    // The clock of an earlier run was ahead. Such a sample ages only within a run, and the runs may all be short.
+    const bool is_from_future = stop_offset_ && last.wall > clock_.Wall() + kClockTolerance;
+    if (revision <= last.revision || (AgeOf(last) < kept / kSamplesPerRetention && !is_from_future))
+      return has_changed;
+  }
   samples_.push_back({clock_.Monotonic(), revision});
   if (samples_.size() > kMostSamples) samples_.pop_front();
   return true;

@@ -142,6 +142,20 @@ TEST_F(AutoCompactorTest, Stop_CountsAtOnce_InTheLibraryOrWhenSpaceIsShort) {
   }
 }
 
+TEST_F(AutoCompactorTest, ShortRuns_OneWithAClockThatIsAhead_TheRetentionGoesOn) {
+  facts_.is_embedded = true;
+  for (int hour = 0; hour < 100; ++hour) {
+    const hours ahead(hour == 3 ? 24 * 365 : 0);
+    world_.StepWallClock(ahead);
+    Start(hours(24));
+    world_.RunFor(seconds(1));
+    StopFor(hours(1) - seconds(1));
+    world_.StepWallClock(-ahead);
+  }
+  EXPECT_GE(revision() - facts_.compact_revision, 24 * 60);
+  EXPECT_LE(revision() - facts_.compact_revision, 26 * 60);
+}
+
 TEST_F(AutoCompactorTest, ClockAheadAtStarts_IsSetInTime_CostsNoHistory) {
   Start(hours(1));
   world_.RunFor(minutes(5));
