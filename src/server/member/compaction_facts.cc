@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "kvdpb/usage.pb.h"
 #include "server/node/duties.h"
 #include "server/node/node.h"
 #include "storage/store.h"
@@ -36,6 +37,14 @@ AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
   }
   facts.history_fills_space = facts.compacts_for_space && node.has_no_space() &&
                               node.space().HistoryFillsSpace(duties.LowestQuota().value_or(0));
+  if (facts.role == Role::kLeader && facts.stated.is_set()) {
+    const kvdpb::LimitsResponse all =
+        node.limits().Report([](const WriteLimit& limit) { return limit.max_bytes > 0; });
+    facts.is_limit_near =
+        all.history_counts() && std::ranges::any_of(all.limits(), [](const kvdpb::LimitUse& use) {
+          return use.state() != kvdpb::LimitUse::OK;
+        });
+  }
   return facts;
 }
 

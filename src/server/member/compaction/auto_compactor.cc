@@ -71,7 +71,8 @@ int64_t AutoCompactor::Target(const Facts& facts) const {
   bool is_due = false;
   if (facts.role == Facts::Role::kLeader) {
     // As in etcd, a new store is not compacted within the first spacing. A restart does not begin that time anew.
-    is_due = facts.is_short_of_space || (Now() >= compacted_at_ + spacing && times_.Before(spacing) > 0);
+    is_due = facts.is_short_of_space || facts.is_limit_near ||
+             (Now() >= compacted_at_ + spacing && times_.Before(spacing) > 0);
   } else if (facts.role == Facts::Role::kFollower && is_periodic) {
     const int64_t overdue = times_.Before(kept.time + kept.time / 50 + spacing + spacing / 2);
     is_due = std::min(overdue, by_revisions) > facts.compact_revision && Now() >= compacted_at_ + spacing;

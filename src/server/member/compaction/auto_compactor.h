@@ -41,6 +41,7 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
     bool compacts_for_space = false;   // this member leads, and no voter forbids that
     bool is_short_of_space = false;    // the store is full, or soon will be
     bool history_fills_space = false;  // it is full, and a compaction would end that
+    bool is_limit_near = false;        // space is short for a prefix, whose history counts against its limit
     bool clock_is_ahead = false;       // of that of another voter
     bool is_embedded = false;          // its program may never run for long
   };

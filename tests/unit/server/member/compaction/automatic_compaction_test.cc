@@ -156,5 +156,29 @@ TEST(AutomaticCompaction, AFullLimit_CostsNoHistory) {
   EXPECT_EQ(cluster.node(0).store().compact_revision(), -1);
 }
 
+// The limit refuses writes long before the store is short of space.
+TEST(AutomaticCompaction, AFullLimit_LosesWhatIsBeyondTheRetention_WithoutWaitingForTheNextRound) {
+  SimCluster::Options options{.members = 1, .seed = 22};
+  options.node.settings.quota_backend_bytes = 32 << 20;
+  options.node.keep_time = std::chrono::minutes(10);
+  SimCluster cluster(options);
+  ASSERT_TRUE(cluster.WaitForLeader());
+  Gate gate(cluster.node(0));
+  const auto compactor = StartCompactor(cluster, 0, gate);
+  const auto put = [&](const std::string& key, const std::string& value) {
+    auto call = cluster.Put(0, key, value);
+    EXPECT_TRUE(cluster.RunUntil([&] { return call->finished; }));
+  };
+  put("/_kvd/limits//a/", R"({"max_bytes":1000000})");
+  // The rounds come after about 10, 20 and 30 minutes.
+  cluster.RunFor(std::chrono::minutes(13));
+  for (int i = 0; i < 210; ++i) put("/a/state", std::string(128 << 10, 'v'));
+  ASSERT_FALSE(gate.IsShortOfSpace());
+  cluster.RunFor(std::chrono::minutes(9));
+  EXPECT_LE(cluster.node(0).store().compact_revision(), 2);
+  cluster.RunFor(std::chrono::minutes(4));
+  EXPECT_GT(cluster.node(0).store().compact_revision(), 200);
+}
+
 }  // namespace
 }  // namespace kvd::server
