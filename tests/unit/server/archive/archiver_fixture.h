@@ -96,10 +96,14 @@ class ArchiverTest : public ::testing::Test {
 
   struct Member {
     Member(ArchiverTest& test, uint64_t seed, base::Nanos mark_interval = std::chrono::seconds(1),
-           const std::string& key = "")
+           const std::string& key = "", base::Nanos retention = ArchiverOptions().retention)
         : executor(test.scheduler_.NewExecutor("archive")),
           target(SealTarget(MakeFileTarget(test.fs_, "/backup", 0, seed), key)),
-          archiver({.cluster_id = 7, .seed = seed, .mark_interval = mark_interval, .segment_bytes = 1000},
+          archiver({.cluster_id = 7,
+                    .seed = seed,
+                    .retention = retention,
+                    .mark_interval = mark_interval,
+                    .segment_bytes = 1000},
                    *target, log, *executor, *executor) {}
     std::unique_ptr<base::Executor> executor;
     FakeLog log;

@@ -281,6 +281,22 @@ TEST_F(ArchiveHistoriesTest, Retention_LeavesARivalAlone_AlsoWhenItIsSilent) {
   EXPECT_THAT(Histories(), ElementsAre(1, 1, 2));
 }
 
+TEST_F(ArchiveHistoriesTest, Retention_OfARehearsal_LeavesTheRealClusterAlone_WhileThatIsDownForHours) {
+  Member& real = Begin(1);
+  Run({&real}, 30);
+  Member rehearsal(*this, 9, minutes(1), "", /*retention=*/hours(1));
+  rehearsal.log.state.history = 2;
+  rehearsal.log.state.superseded = {1};
+  rehearsal.archiver.Start();
+  Run({&real, &rehearsal}, 150);
+  End(real);
+  scheduler_.RunFor(hours(23));
+  EXPECT_THAT(Histories(), ElementsAre(1, 2));
+  scheduler_.RunFor(hours(3));
+  EXPECT_THAT(Histories(), ElementsAre(2));
+  End(rehearsal);
+}
+
 TEST_F(ArchiveHistoriesTest, Retention_RemembersTheRevisionOfARemovedHistory) {
   Member& earlier = Begin(1, 5 * kRaiseStep);
   Run({&earlier}, 2);
