@@ -103,7 +103,7 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
     // A client cannot tell whether a request had an effect if the connection ends under it. So a client that is
     // active gets one more response, which says "Connection: close".
     const bool active = begun_ == base::Nanos(0) || connection_.thread().Now() - begun_ < kActiveTime;
-    if (active && pending_.empty()) {
+    if (active) {
       ArmTimer(kLastRequestTime);
     } else {
       closing_ = true;
