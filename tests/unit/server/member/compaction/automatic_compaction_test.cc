@@ -124,8 +124,8 @@ TEST(AutomaticCompaction, NoSpace_TheRetentionThatAVoterRemembersApplies) {
                                 saved.Encode())
           .ok());
   Gate leader_gate(cluster.node(leader)), follower_gate(cluster.node(follower));
-  const auto compactors = {StartCompactor(cluster, leader, leader_gate),
-                           StartCompactor(cluster, follower, follower_gate)};
+  const std::vector compactors = {StartCompactor(cluster, leader, leader_gate),
+                                  StartCompactor(cluster, follower, follower_gate)};
   for (int i = 0; i < 150; ++i) {
     auto put = cluster.Put(leader, "k", std::string(20'000, 'v'));
     ASSERT_TRUE(cluster.RunUntil([&] { return put->finished; }));
