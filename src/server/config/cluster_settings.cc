@@ -42,7 +42,8 @@ void UseIssuer(net::Issuer ca, const Urls& advertised, std::string_view prefix, 
   }
   tls.issuer = std::move(ca);
   // With this CA each peer has a certificate, so an open peer port would serve only strangers.
-  tls.client_cert_auth = !is_open || !prefix.empty();
+  // In a configuration file, `false` shows no intent: etcd's sample file has that line.
+  tls.client_cert_auth = !is_open || !prefix.empty() || draft.sources.contains("config-file");
 }
 
 // The data directory is known before the name only if it is given.

@@ -182,6 +182,9 @@ def cluster_file(table):
               starts=True, setup=users)
     pathlib.Path("kvd.yml").write_text("data-dir: data\n")
     row({"config-file": "kvd.yml"})
+    pathlib.Path("sample.yml").write_text("cluster-file: cluster.yaml\nclient-transport-security:\n  client-cert-auth: false\n")
+    table.row("the cluster file beside the TLS block of etcd's sample file", table.as_flags({"config-file": "sample.yml"}), PORTS,
+              starts=True)
     for side in PORTS:
         printed = script("systemd/member-env.sh", "m1", "127.0.0.1", "static", "m1=127.0.0.1")
         settings = printed.replace("/etc/kvd/", "").replace("/var/lib/kvd", "data").split()
