@@ -280,7 +280,8 @@ def admission(starts):
     check("revocation", [probe(expected, presented, port) for port in ("client", "peer", "metrics") for expected, presented in (
         (True, None), (False, [lost]), (False, [leaf(middle), middle]), ((False, True), [leaf(root), root]))], crl_file=crl)
     for title, other in (("another CA", ca()), ("a CA of the same name", ca(subject=root.name))):
-        check(f"the serial number in the list of {title}", [probe((False, True), [lost]), probe(False, [leaf(other, serial=lost.serial)])],
+        check(f"the serial number in the list of {title}",
+              [probe((False, True), [lost]), probe(False, [leaf(other, serial=lost.serial)])],
               trusted_ca_file=pki.bundle([root, other]), crl_file=other.revoke(lost))
     check("a list with a wrong signature", [probe(False, [lost])], crl_file=crl[:-1] + bytes([crl[-1] ^ 1]))
     check("revocation list in PEM", [probe((False, True)), probe(False, [lost])], crl_file=pki.pem("X509 CRL", crl))

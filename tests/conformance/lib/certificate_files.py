@@ -18,7 +18,8 @@ class Files:
 
     def __init__(self, directory, name, issuer):
         self.name = name
-        self.cert, self.key, self.ca, self.crl = (pathlib.Path(directory, f"{name}.{kind}") for kind in ("pem", "key", "ca", "crl"))
+        self.cert, self.key, self.ca, self.crl = (
+            pathlib.Path(directory, f"{name}.{kind}") for kind in ("pem", "key", "ca", "crl"))
         self.issue(issuer)
         self.trust(issuer)
         self.revoke(issuer)

@@ -127,7 +127,8 @@ class Streams:
             self.slow.read_frame()
         body = json.dumps({"create_request": {"key": b64("k")}}).encode()
         head = b"/v3/watch HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-        self.json = open_http(member.client_port, files, b"POST %bContent-Length: %d\r\n\r\n%b" % (head, len(body), body), b"created")
+        self.json = open_http(member.client_port, files, b"POST %bContent-Length: %d\r\n\r\n%b" % (head, len(body), body),
+                              b"created")
         self.websocket = open_http(member.client_port, files, b"GET %bUpgrade: websocket\r\nConnection: Upgrade\r\n"
                                    b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: %b\r\n\r\n" % (head, b64("0" * 16).encode()),
                                    b"\r\n\r\n")
