@@ -79,6 +79,13 @@ class Http2Session final : public Session, public WheelTimer {
   bool MayHold(CallKind kind, size_t more = 0) {
     return memory().MayHold(kind, input_bytes_[static_cast<size_t>(kind)], more);
   }
+  // The same for a new call. Streams may stay open for ever, so a holder of many leaves room for the largest request.
+  bool MayBegin(CallKind kind) {
+    constexpr size_t kFewStreamsBytes = size_t{256} << 10;
+    const bool has_many =
+        kind == CallKind::kLasting && input_bytes_[static_cast<size_t>(kind)] > kFewStreamsBytes;
+    return MayHold(kind, has_many ? base::MemoryBudget::kHugeBytes : 0);
+  }
   // A stream stays in memory until its refusal is sent.
   void OnRefused() { has_unsent_refusal_ = true; }
   // Returns null if there is no such method. Most clients call the same method again and again.

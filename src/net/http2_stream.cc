@@ -182,7 +182,7 @@ bool Http2Stream::Admit(CallKind kind) {
     session_->AddInput(std::exchange(call_.kind, kind), -static_cast<ptrdiff_t>(call_.input_bytes));
     session_->AddInput(kind, static_cast<ptrdiff_t>(call_.input_bytes));
   }
-  return session_->MayHold(kind);
+  return session_->MayBegin(kind);
 }
 
 void Http2Stream::StartGrpc() {

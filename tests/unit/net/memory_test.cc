@@ -416,6 +416,17 @@ TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes_AndKeepsThem) {
   EXPECT_TRUE(client.Answered(1));
 }
 
+TEST_F(Memory, HolderOfManyOpenCalls_LeavesRoomForALargeRequest) {
+  Start();
+  other_.Set({.requests = 38 * kMiB});
+  Http2Client holder(*server_);
+  for (uint32_t i = 0; i < 1000; ++i) holder.Begin(1 + 2 * i, "/test.Echo/Chat");
+  holder.AwaitPing();
+  Http2Client writer(*server_);
+  writer.Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
+  EXPECT_TRUE(writer.Answered(1));
+}
+
 // Their handlers hold them, as while the cluster has no quorum.
 TEST_F(Memory, CancelledCallsThatStillRun_TakeHalfAtMost_AndOthersAreServed) {
   Start();
