@@ -354,7 +354,7 @@ TEST(RevisionTimes, FullFileOfKvd08_IsReadAndWrittenAgain) {
     EXPECT_EQ(times.Before(seconds(100)), 0);
     times.CountStops(true);
     EXPECT_EQ(times.Before(seconds(100)), 200);
-    EXPECT_TRUE(times.Record(255, hours(1), {hours(1), 5}));
+    EXPECT_EQ(times.Record(255, hours(1), {hours(1), 5}), !saved.is_set());
     file = times.Encode();
   }
 }
