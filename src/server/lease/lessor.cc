@@ -654,6 +654,11 @@ Lessor::Changes Lessor::Apply(const LeaseEntry& entry) {
     lease->remaining_ttl_s = item.remaining_ttl_s;
     if (item.end && entry.time.epoch != 0) {
       lease->count = counter.OfLoggedEnd(*item.end);
+      // The end is that of an earlier lease with this ID. The right one is in the queue.
+      if (impl_->primary() && lease->record.listed_in == 0) {
+        impl_->recorder->Hurry();
+        impl_->Post(&Impl::WriteTime);
+      }
     } else {
       lease->count = {.kind = item.remaining_ttl_s == 0 ? CountKind::kRenewed : CountKind::kUnknown};
     }

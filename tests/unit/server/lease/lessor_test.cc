@@ -523,6 +523,19 @@ TEST_F(LessorTest, EndIsProposedBehindTheEntryOfARenewal_TheRenewalIsNotConfirme
   EXPECT_TRUE(lessor_->NeedsEntry({1}));
 }
 
+TEST_F(LessorTest, IdIsGrantedAgainBeforeTheOldEndIsApplied_TheNewEndFollowsAtOnce) {
+  holds_entries_ = true;
+  Promote(seconds(0));
+  ASSERT_TRUE(lessor_->Grant(1, 5).ok());
+  scheduler_.RunFor(base::Nanos(0));
+  ASSERT_TRUE(lessor_->Revoke(1).ok());
+  ASSERT_TRUE(lessor_->Grant(1, 1000).ok());
+  holds_entries_ = false;
+  ApplyNext();
+  scheduler_.RunFor(base::Nanos(0));
+  EXPECT_EQ(stored_[1].end, base::Nanos(seconds(1000)));
+}
+
 TEST_F(LessorTest, ClearForgetsEverything) {
   Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
