@@ -40,10 +40,11 @@ AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
   if (facts.role == Role::kLeader && facts.stated.is_set()) {
     const kvdpb::LimitsResponse all =
         node.limits().Report([](const WriteLimit& limit) { return limit.max_bytes > 0; });
-    facts.is_limit_near =
-        all.history_counts() && std::ranges::any_of(all.limits(), [](const kvdpb::LimitUse& use) {
-          return use.state() != kvdpb::LimitUse::OK;
-        });
+    facts.is_limit_near = std::ranges::any_of(all.limits(), [&all](const kvdpb::LimitUse& use) {
+      // Refusals begin one request before `history_counts`, and then keep the store from getting there.
+      const double of_keys = static_cast<double>(use.bytes()) / static_cast<double>(use.max_bytes());
+      return use.state() != kvdpb::LimitUse::OK && (all.history_counts() || use.fill() > of_keys);
+    });
   }
   return facts;
 }

@@ -172,12 +172,12 @@ TEST(AutomaticCompaction, AFullLimit_LosesWhatIsBeyondTheRetention_WithoutWaitin
   put("/_kvd/limits//a/", R"({"max_bytes":1000000})");
   // The rounds come after about 10, 20 and 30 minutes.
   cluster.RunFor(std::chrono::minutes(13));
-  for (int i = 0; i < 210; ++i) put("/a/state", std::string(128 << 10, 'v'));
+  for (int i = 0; i < 198; ++i) put("/a/state", std::string(128 << 10, 'v'));
   ASSERT_FALSE(gate.IsShortOfSpace());
   cluster.RunFor(std::chrono::minutes(9));
   EXPECT_LE(cluster.node(0).store().compact_revision(), 2);
   cluster.RunFor(std::chrono::minutes(4));
-  EXPECT_GT(cluster.node(0).store().compact_revision(), 200);
+  EXPECT_GT(cluster.node(0).store().compact_revision(), 190);
 }
 
 }  // namespace
