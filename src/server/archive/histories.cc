@@ -33,7 +33,7 @@ bool Outlasts(const Timeline& a, const Timeline& b, const std::vector<const Time
   return EndOfHistory(a, all) > begun;
 }
 
-// By name, or as one of two recoveries that has begun later or wins their tie (recovery/meeting.h).
+// By name, or as the later of two recoveries of one history.
 bool Supersedes(const Timeline& successor, const Timeline& old) {
   const WriterState& ours = successor.writer;
   const WriterState& theirs = old.writer;

@@ -23,11 +23,10 @@ bool Precedes(std::string_view file, const BaseName& kept) {
 // A writer that is late by so many intervals has stopped.
 constexpr WallTime kIntervalsUntilSilent = 3;
 constexpr WallTime kUsualSyncIntervalMs = 10'000;
-// A rehearsal supersedes the real cluster, which is no rival then as soon as it is down. The rehearsal may have a short retention.
-constexpr WallTime kSupersededSilentMs = WallTime{24} * 3600 * 1000;
 
 // Whether the history of `timeline` is another one that may still be used. That holds for a rival however long it is
-// silent: it may be the real cluster, and the writer a trial. A timeline without a history may be a part of any rival.
+// silent: it may be the real cluster, and the writer a trial. So it does for a superseded history that has run beside the
+// writer, because a rehearsal supersedes the real cluster. A timeline without a history may be a part of any rival.
 // `rivals`: as from ChoicesBeside.
 bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others,
                 const std::vector<const Timeline*>& rivals, WallTime now) {
@@ -38,8 +37,7 @@ bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector
     const WallTime interval =
         other.writer.sync_interval > 0 ? other.writer.sync_interval : kUsualSyncIntervalMs;
     const WallTime silent = now - std::max(other.end(), other.newest ? other.newest->time : 0);
-    return related && (silent / kIntervalsUntilSilent < interval ||
-                       (AreRivals(own, other) && silent < kSupersededSilentMs));
+    return related && (silent / kIntervalsUntilSilent < interval || AreRivals(own, other));
   });
 }
 

@@ -281,7 +281,7 @@ TEST_F(ArchiveHistoriesTest, Retention_LeavesARivalAlone_AlsoWhenItIsSilent) {
   EXPECT_THAT(Histories(), ElementsAre(1, 1, 2));
 }
 
-TEST_F(ArchiveHistoriesTest, Retention_OfARehearsal_LeavesTheRealClusterAlone_WhileThatIsDownForHours) {
+TEST_F(ArchiveHistoriesTest, Retention_OfARehearsal_LeavesTheRealClusterAlone_HoweverLongThatIsDown) {
   Member& real = Begin(1);
   Run({&real}, 30);
   Member rehearsal(*this, 9, minutes(1), "", /*retention=*/hours(1));
@@ -290,10 +290,8 @@ TEST_F(ArchiveHistoriesTest, Retention_OfARehearsal_LeavesTheRealClusterAlone_Wh
   rehearsal.archiver.Start();
   Run({&real, &rehearsal}, 150);
   End(real);
-  scheduler_.RunFor(hours(23));
+  scheduler_.RunFor(hours(26));
   EXPECT_THAT(Histories(), ElementsAre(1, 2));
-  scheduler_.RunFor(hours(3));
-  EXPECT_THAT(Histories(), ElementsAre(2));
   End(rehearsal);
 }
 
