@@ -62,7 +62,9 @@ bool RevisionTimes::Record(int64_t revision, base::Nanos kept, const KeyRetentio
   if (!samples_.empty()) {
     const Sample& last = samples_.back();
     // The clock of an earlier run was ahead. Such a sample ages only within a run, and the runs may all be short.
-    const bool is_from_future = stop_offset_ && last.wall > clock_.Wall() + kClockTolerance;
+    // A clock that is behind all samples may be the wrong one itself.
+    const bool is_from_future =
+        stop_offset_ && last.wall > clock_.Wall() + kClockTolerance && samples_.front().wall <= clock_.Wall();
     if (revision <= last.revision || (AgeOf(last) < kept / kSamplesPerRetention && !is_from_future))
       return has_changed;
   }

@@ -156,6 +156,20 @@ TEST_F(AutoCompactorTest, ShortRuns_OneWithAClockThatIsAhead_TheRetentionGoesOn)
   EXPECT_LE(revision() - facts_.compact_revision, 26 * 60);
 }
 
+TEST_F(AutoCompactorTest, ShortRuns_OneWithAClockThatIsBehind_CostsNoHistory) {
+  facts_.is_embedded = true;
+  const int64_t compacted = facts_.compact_revision;
+  for (int hour = 0; hour < 6; ++hour) {
+    const hours behind(hour == 3 ? 48 : 0);
+    world_.StepWallClock(-behind);
+    Start(hours(24));
+    world_.RunFor(seconds(1));
+    StopFor(hours(1) - seconds(1));
+    world_.StepWallClock(behind);
+  }
+  EXPECT_EQ(facts_.compact_revision, compacted);
+}
+
 TEST_F(AutoCompactorTest, ClockAheadAtStarts_IsSetInTime_CostsNoHistory) {
   Start(hours(1));
   world_.RunFor(minutes(5));
