@@ -37,7 +37,8 @@ bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector
     const WallTime interval =
         other.writer.sync_interval > 0 ? other.writer.sync_interval : kUsualSyncIntervalMs;
     const WallTime silent = now - std::max(other.end(), other.newest ? other.newest->time : 0);
-    return related && (silent / kIntervalsUntilSilent < interval || AreRivals(own, other));
+    return related &&
+           (silent / kIntervalsUntilSilent < interval || !other.rivals.empty() || AreRivals(own, other));
   });
 }
 
