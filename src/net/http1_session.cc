@@ -69,8 +69,8 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
       call_->Sent(n, connection_.thread());
       if (websocket_ != nullptr) websocket_->Continue();
     } else if (!parsing_ && !closing_) {
-      ArmTimer(
-          connection_.config().options.http1_idle_timeout);  // the client is still reading the last response
+      // The client is still reading the last response.
+      ArmTimer(draining_ ? kLastRequestTime : connection_.config().options.http1_idle_timeout);
       if (!in_.empty()) ParseRequests();
     }
   }
