@@ -81,9 +81,8 @@ class Http2Session final : public Session, public WheelTimer {
   }
   // The same for a new call. Streams may stay open for ever, so a holder of many leaves room for the largest request.
   bool MayBegin(CallKind kind) {
-    constexpr size_t kFewStreamsBytes = size_t{256} << 10;
     const bool has_many =
-        kind == CallKind::kLasting && input_bytes_[static_cast<size_t>(kind)] > kFewStreamsBytes;
+        kind == CallKind::kLasting && input_bytes_[static_cast<size_t>(kind)] > base::MemoryBudget::kOwnBytes;
     return MayHold(kind, has_many ? base::MemoryBudget::kHugeBytes : 0);
   }
   // A stream stays in memory until its refusal is sent.

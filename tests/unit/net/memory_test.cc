@@ -416,6 +416,20 @@ TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes_AndKeepsThem) {
   EXPECT_TRUE(client.Answered(1));
 }
 
+TEST_F(Memory, ManyHoldersOfSomeOpenCalls_LeaveRoomForALargeRequest) {
+  Start();
+  other_.Set({.requests = 38 * kMiB});
+  std::vector<std::unique_ptr<Http2Client>> holders;
+  for (int connection = 0; connection < 40; ++connection) {
+    Http2Client& holder = *holders.emplace_back(std::make_unique<Http2Client>(*server_));
+    for (uint32_t i = 0; i < 50; ++i) holder.Begin(1 + 2 * i, "/test.Echo/Chat");
+    holder.AwaitPing();
+  }
+  Http2Client writer(*server_);
+  writer.Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
+  EXPECT_TRUE(writer.Answered(1));
+}
+
 TEST_F(Memory, HolderOfManyOpenCalls_LeavesRoomForALargeRequest) {
   Start();
   other_.Set({.requests = 38 * kMiB});
