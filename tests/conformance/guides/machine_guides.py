@@ -85,6 +85,10 @@ def config_file(args, cluster):
     assert re.search(r"^quota-backend-bytes: 8589934592 +# /etc/kvd/kvd.yml:8$", checked, re.MULTILINE), checked
     assert "warning:" not in checked, checked
 
+    first.write("/tmp/kvd.yml", "name: trial\n")
+    refused = first.run("cd /tmp; " + page.take("kvd --config-file=kvd.yml"), code=1)
+    assert "--trusted-ca-file" in refused, refused
+
     shown = page.block("$ ETCD_MAX_WAL").split("\n", 1)[1]
     output = first.run(page.take_block("$ ETCD_MAX_WAL"), code=1)
     assert re.fullmatch(".*".join(map(re.escape, shown.split("…\n"))), output, re.DOTALL), output
