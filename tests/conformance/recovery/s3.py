@@ -176,6 +176,7 @@ def housekeeping(programs):
         old = f"kvd/20200101T{timeline.partition('T')[2]}/file"  # a timeline beyond the retention
         store.objects[old] = b""
         store.page_size, store.object_lock = 2, True
+        member.extra_args = [*member.extra_args, "--backup-retention=2s"]  # otherwise it deletes nothing for ten minutes
         member.start()
         member.wait_healthy()
 
