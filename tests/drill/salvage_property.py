@@ -30,6 +30,7 @@ class Clients:
         self.keys, self.rng = Keys(member), rng
         self.names = [b"key%03d" % number for number in range(rng.choice((8, 40, 120)))]
         self.model, self.leases, self.revision, self.compacted = {}, [], 1, 1
+        self.has_password = False
         self.tried = collections.defaultdict(list)  # key -> the revisions that its writes have got or would have got
 
     def condition(self, key):
@@ -90,11 +91,14 @@ def judge(member, clients):
     """Returns the kind of the outcome."""
     backup = pathlib.Path(member.cluster.directory, "salvaged.db")
     done = kvutl(member, "salvage", member.data_dir, backup)
-    if done.returncode != 0:
+    doubts_auth = done.returncode == 1 and "authentication is off in the backup" in done.stderr
+    if done.returncode != 0 and not doubts_auth:
         assert done.returncode == 1 and "does not open" in done.stderr and not backup.exists(), done
         return "refused"
     tables = backup_file.buckets(backup.read_bytes())
     backup.unlink()
+    has_auth = dict(tables["auth"]).get(b"authEnabled") == b"\1"
+    assert not has_auth if doubts_auth else has_auth == clients.has_password, done
     records = {record[0]: Record(*record) for record in (backup_file.record(*row) for row in tables["key"])}
     found = {key: record for key, record in records.items() if record.version > 0}
     for key in found.keys() | clients.model.keys():
@@ -111,7 +115,8 @@ def one_store(implementation, seed, outcomes):
     with Cluster(implementation, 1) as cluster:
         (member,) = cluster.members
         clients = Clients(member, rng)
-        if seed % 2 == 0:
+        clients.has_password = seed % 2 == 0
+        if clients.has_password:
             cluster.kvctl("user", "add", "root:secret")
             cluster.kvctl("auth", "enable")
         for flushes in reversed(range(rng.randint(2, 3))):
