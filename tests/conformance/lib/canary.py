@@ -113,7 +113,7 @@ class Caller(threading.Thread):
             self.needs_token = False
             self.begin(*login_call(*canary.login), lambda response: setattr(self.connection, "token", response[2][0].decode()))
         may_call = self.connection.token or not canary.login
-        if may_call and canary.has_one_program and not canary.is_ending:
+        if may_call and canary.abandons and canary.has_one_program and not canary.is_ending:
             self.look_at_abandoned_lease()
         if may_call and canary.has_puts and not self.puts and not canary.is_ending:
             # As gRPC does, it sends a put again only if the member has called it unprocessed.
@@ -157,17 +157,19 @@ class Caller(threading.Thread):
 
 class Canary:
     """`puts`: False for a test that counts revisions. `fresh`: prefixes under which the test itself puts each key once.
-    `login`: a user and its password. `ttl`: of the lease, in seconds.
+    `login`: a user and its password. `ttl`: of the lease, in seconds. `abandons`: False for a test in which the log must stay
+    quiet, because an abandoned lease writes entries.
 
     On a cluster of etcd it makes the same calls, for a fair comparison, and checks nothing."""
 
     def __init__(self, members: Iterable[Member], puts: bool = True, fresh: Sequence[bytes] = (), login: Login | None = None,
-                 ttl: int = 10) -> None:
+                 ttl: int = 10, abandons: bool = True) -> None:
         self.members, self.has_puts, self.fresh, self.login, self.ttl = list(members), puts, fresh, login, ttl
         self.prefix = b"canary/%s/" % secrets.token_hex(4).encode()
         self.numbers = itertools.count()
         self.acknowledged = []
         self.put_at = 0
+        self.abandons = abandons
         self.abandoned = AbandonedLease(self.members)
         self.lock = threading.Lock()  # for the state of the lease
         self.lease = None

@@ -107,8 +107,10 @@ def comes_back(cluster, member, volume):
 
 def own_volume_returns(args):
     for has_only_log in False, True:
-        # A put could fail on the volume before the member looks at its path, and would end it.
-        with member_on_volume(args, has_only_log) as (cluster, member, volume), Canary([member], puts=False):
+        # A write could fail on the volume before the member looks at its path, and would end it.
+        with member_on_volume(args, has_only_log) as (cluster, member, volume), \
+                Canary([member], puts=False, abandons=False) as canary:
+            wait_until("the first renewal, which is a write", lambda canary=canary: canary.renewals, PATIENCE)
             lose(member, volume)
             stays(cluster, member, volume)
             comes_back(cluster, member, volume)
