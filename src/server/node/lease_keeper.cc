@@ -75,7 +75,6 @@ void LeaseKeeper::RenewHere(std::vector<int64_t> ids, Renewed done) {
 }
 
 bool LeaseKeeper::Leads() const {
-  if (KVD_MUTANT("replaced_leader_renews")) return lessor_.primary_in() != 0;
   const RaftDriver::State state = cluster_.raft();
   return state.role == raft::Role::kLeader && state.term == lessor_.primary_in();
 }
