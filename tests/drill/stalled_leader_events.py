@@ -33,6 +33,7 @@ def main() -> None:
     with Cluster(Implementation("kvd", args.bin_dir), 3) as cluster, Scratch() as scratch:
         servers = ",".join(member.client_url for member in cluster.members)
         api = Kubernetes(scratch, programs, API_HOST, servers, controllers=(), api_flags=[f"--event-ttl={TTL}s"])
+        os.environ["SSL_CERT_FILE"] = f"{api.pki}/ca.pem"
         try:
             event = {"metadata": {"name": "probe"}, "involvedObject": {"namespace": "default", "name": "pod", "kind": "Pod"}}
             wait_until("the event is created", lambda: api.ask("POST", EVENTS, event)["kind"] == "Event", 60, 1)
