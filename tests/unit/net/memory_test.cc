@@ -370,6 +370,7 @@ TEST_F(Memory, CallsThatTheirHandlerStillHolds_ChargedAfterTheirEnd) {
 
 // It takes much less than a quarter of what waits for it within the time limit.
 TEST_F(Memory, ClientReadsItsBurstSlowly_StaysConnected) {
+  options_.stall_limit = std::chrono::seconds(4);  // under ThreadSanitizer, the first responses take a second
   Start();
   Http2Client client(*server_);
   client.CloseWindows();
@@ -382,7 +383,7 @@ TEST_F(Memory, ClientReadsItsBurstSlowly_StaysConnected) {
     for (size_t bytes = 0; bytes < 65536; bytes += client.frame.payload.size()) {
       ASSERT_TRUE(client.frames.Await(kData, &client.frame));
     }
-    std::this_thread::sleep_for(options_.stall_limit / 10);
+    std::this_thread::sleep_for(options_.stall_limit / 16);
   }
   EXPECT_EQ(budget_.refusals(), 0u);
 }
