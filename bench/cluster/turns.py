@@ -49,7 +49,8 @@ def compare(sessions: list[Session], name: str, rounds: int) -> None:
     for _ in range(rounds):
         for session in random.sample(sessions, len(sessions)):
             before = session.cpu_seconds()
-            report = session.run(*MEASURES[name], *KEYS, "--seconds", TURN_SECONDS, "--warmup", 0)
+            keys = [] if name == "renewals" else KEYS
+            report = session.run(*MEASURES[name], *keys, "--seconds", TURN_SECONDS, "--warmup", 0)
             if report.get("errors", 0) > 0:
                 sys.exit(f"turns.py: {name}: {report.get('first_error')}")
             rates[session].append(report["ops_per_second"])
