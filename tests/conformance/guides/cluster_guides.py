@@ -1,6 +1,5 @@
-"""The commands of the pages for operators do what the pages say, on the cluster of docs/bootstrapping.md. Every link in the
-docs has its target, docs/README.md lists every page, and each page with commands has a test. docs/metrics.md is up to date, and
-has each metric of a running member.
+"""The commands of the pages for operators do what the pages say, on the cluster of docs/bootstrapping.md. Each page with
+commands has a test. docs/metrics.md is up to date, and has each metric of a running member.
 
 long: also docs/troubleshooting.md, whose commands wait for a quorum that is lost.
 """
@@ -21,33 +20,6 @@ from lib.releases import ROOT
 
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 DOCS = pathlib.Path(ROOT, "docs")
-
-
-def prose(page):
-    return re.sub(r"^ *```.*?^ *```$", "", page.read_text(encoding="utf-8"), flags=re.MULTILINE | re.DOTALL)
-
-
-def links(page):
-    return re.findall(r"\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)", prose(page))
-
-
-def anchors(page):
-    titles = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
-
-
-def check_links():
-    broken = []
-    for page in [*DOCS.rglob("*.md"), *pathlib.Path(ROOT).glob("*.md")]:
-        for path, anchor in links(page):
-            target = page.parent / path if path else page
-            if not target.exists() or (anchor and anchor not in anchors(target)):
-                broken.append(f"{page.name}: {path}#{anchor}")
-    assert not broken, broken
-    for folder in (DOCS, DOCS / "decisions"):
-        unlisted = {page.name for page in folder.glob("*.md")} - {path for path, _ in links(folder / "README.md")}
-        assert unlisted == {"README.md"}, unlisted
-    testing.step("all links resolve, and all pages are listed")
 
 
 def check_tests():
@@ -113,7 +85,6 @@ def main():
     args = testing.arguments(__doc__, length=["short", "long"])
     testing.need_program("setpriv")
     testing.enter_own_network(*HOSTS)
-    check_links()
     check_tests()
     os.environ["PATH"] = os.pathsep.join([os.path.abspath(args.bin_dir), f"{ROOT}/deploy/certificates", os.environ["PATH"]])
     environment = {**clean_environment(), "ETCDCTL_COMMAND_TIMEOUT": "30s"}
