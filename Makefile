@@ -54,7 +54,7 @@ release-check:
 name-commit: $(BUILD)/build.ninja
 	cmake $(BUILD) > /dev/null
 
-# Each step that the release still needs. CONTRIBUTING.md has the procedure.
+# Each step that the release still needs. RELEASING.md has the procedure.
 release: name-commit
 	$(MAKE) test-all STEP_FLAGS=--missing
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 HEAD = """# Steps of the release {version}
 
-`scripts/run-steps.py` writes this page, and [CONTRIBUTING.md](../CONTRIBUTING.md#a-release) has the procedure. Earlier results
+`scripts/run-steps.py` writes this page, and [RELEASING.md](../RELEASING.md) has the procedure. Earlier results
 are in the git history. The column "product" is a hash of the files that a step has tested. `scripts/run-steps.py --status`
 compares it with your checkout. A commit with `-dirty` had uncommitted changes. The result "earlier" is a pass in an earlier
 release, since which nothing that the step tests has changed.
