@@ -45,11 +45,11 @@ def main() -> int:
         alone = [cpu_per_write(args, cluster, [cluster.leader()], *load) for load in LOADS]
         replicas = add_read_replicas(cluster, REPLICAS)
         relieved = [cpu_per_write(args, cluster, replicas, *load) for load in LOADS]
-    print("events per write   leader's CPU per write: watchers on the leader   on the replicas   ratio")
+    print("| watchers that get each write | watchers on the leader | watchers on the replicas |\n|---|---|---|")
     for (keys, _), before, after in zip(LOADS, alone, relieved, strict=True):
-        print(f"{WATCHERS // keys:16} {before:45.0f} µs {after:14.0f} µs {after / before:7.2f}")
+        print(f"| {WATCHERS // keys:,} | {before:,.0f} µs | {after:,.0f} µs |")
     reached = relieved[0] <= GOAL * alone[0]
-    print(f"the goal, a ratio of at most {GOAL} in the first row, is {'reached' if reached else 'missed'}")
+    print(f"the goal, a ratio of at most {GOAL} in the first row, is {'reached' if reached else 'missed'}", file=sys.stderr)
     return 0 if reached else 1
 
 

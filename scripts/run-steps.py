@@ -145,8 +145,9 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         return Step("bench", out.name, ["sh", "-c", f"{shlex.join(measure)} && {shlex.join(publish)}"])
 
     def for_the_manual(name: str, *command: str) -> Step:
-        """It prints a table, which has to be copied."""
-        return Step("bench", f"bench_{name}", ["env", "PYTHONPATH=python", f"KVD_LIBRARY={build}/src/embed/libkvd.so", *command])
+        """It prints a table for its section of bench/results/others.md."""
+        return Step("bench", f"bench_{name}", ["env", "PYTHONPATH=python", f"KVD_LIBRARY={build}/src/embed/libkvd.so",
+                                               "bench/record.py", name.replace("_", "-"), *command])
 
     long_tests = long_test_steps(build)
     return [

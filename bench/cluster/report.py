@@ -22,7 +22,7 @@ PREAMBLE = """\
 Each figure is the median [least–greatest] of the rounds. **behind** marks a figure of kvd that is worse than etcd's.
 Memory and bytes are compared only at equal rates. CPU and memory are sums over the members, unless the column names a
 member. Compare figures only within a scenario. Each section names the commit on which it was measured, and its command.
-[Benchmarks](../README.md) has the method, and the commands for further scenarios.
+[The manual](../../docs/benchmarks.md) has the method, and [Benchmarks](../README.md) the commands for further scenarios.
 """
 # The columns. More is better for a name that ends in "_second", less for the others.
 HEADERS = {

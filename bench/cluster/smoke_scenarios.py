@@ -117,7 +117,8 @@ def check_overload(measured: dict[str, Any]) -> None:
         result["rounds"][0]["etcd"]["1k_1000"]["ops_per_second"] = reached
         text = report.section(result)
         assert ("etcd in 1k_1000" in text) == is_slow and "kvd in 1k_" not in text, text
-        assert ("p99" in publish.headline(result)) != is_slow
+        p99 = publish.page.latency("", "1k_1000", "p99")
+        assert ("did not sustain" in publish.page.Scenario(text).figure(p99, "etcd")) == is_slow
         assert verdicts() == (["not comparable"] * 5 if is_slow else ["holds"] * 5)
     result["rounds"][0]["kvd"]["1k_1000"]["ops_per_second"] = 900
     assert verdicts() == ["DOES NOT HOLD"] * 5
@@ -134,12 +135,12 @@ def commit_source(root: pathlib.Path, text: str) -> str:
 
 def copy_pages(root: pathlib.Path) -> list[pathlib.Path]:
     """Returns the copies of the table and of the README."""
-    pages = [root / "bench/results/table.md", root / "README.md"]
-    for folder in (pages[0].parent, root / "src"):
-        folder.mkdir(parents=True)
-    for path in pages:
-        path.write_text((publish.ROOT / path.relative_to(root)).read_text())
-    return pages
+    names = ("bench/results/table.md", "README.md", "bench/results/others.md", "scripts/reference/benchmarks.md")
+    for folder in ("bench/results", "scripts/reference", "docs", "src"):
+        (root / folder).mkdir(parents=True)
+    for name in names:
+        (root / name).write_text((publish.ROOT / name).read_text())
+    return [root / name for name in names[:2]]
 
 
 def check_labels() -> None:
@@ -158,7 +159,7 @@ def check_labels() -> None:
                 assert table.read_text() == before
                 return str(error)
             assert "not measured" not in table.read_text()
-            return list(publish.sections_of(table.read_text()))
+            return list(publish.page.sections_of(table.read_text()))
 
         assert attempt("idle", "kvd 8", releases["8"]) == ["idle"]
         assert attempt("list", "kvd 8", releases["8"]) == ["list", "idle"]
@@ -187,7 +188,7 @@ def check_publishing(results: publish.Results) -> None:
             "ops_per_second": 200, "cpu_us_per_op": 500, "member_peak_mib": 1}
         publish.publish(results, root, {})
         text = table.read_text()
-        after = publish.sections_of(text)
+        after = publish.page.sections_of(text)
         assert after == {name: report.section(result) for name, result in results.items()}
         assert all("not measured" not in after[name] and "kvd 9" in after[name] for name in results), text
         assert after["kubernetes"].count("behind") == 1 and "| **100 behind** |" in after["kubernetes"], text
@@ -195,14 +196,16 @@ def check_publishing(results: publish.Results) -> None:
         assert "holds 0.2× goal ≤ 0.5× 4 kB, 1,000 a second: CPU per write" in goals, goals
         assert "DOES NOT HOLD 1× goal ≤ 0.5× 1 kB, 1,000 a second: CPU per write" in goals, goals
         assert "| goal |" not in text
-        assert "| kvd 9 | etcd 3 |\n|---|---:|---:|\n| 4 kB at full load: writes a second | 100 | 200 |\n" in readme.read_text()
+        assert "| kvd 9 | etcd 3 |\n" in readme.read_text()
+        for written in (readme, root / "docs/benchmarks.md"):
+            assert " 4 kB at full load: writes a second | 100 | 200 |\n" in written.read_text()
 
         plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7, "member_peak_mib": 1}}, "kvd 9")
         plane["rounds"][0]["etcd"]["control_plane"]["cpu_seconds"] = 100
         paragraphs = readme.read_text().split("\n\n")
         publish.publish({"control-plane": plane | measured}, root, {})
         changed = [new for old, new in zip(paragraphs, readme.read_text().split("\n\n"), strict=True) if old != new]
-        assert len(changed) == 2 and "| CPU time | 7 s | 100 s |" in changed[1], changed
+        assert len(changed) == 1 and "CPU time of three members | 7 s | 100 s |" in changed[0], changed
 
         text = table.read_text()
         del results["kubernetes"]["rounds"][0]["etcd"]

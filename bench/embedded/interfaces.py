@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The CPU time of one call through each interface, in microseconds. bench/README.md has the method.
+"""The CPU time of one call through each interface, in microseconds. docs/benchmarks.md has the method.
 
 The first table compares with SQLite. The second has each feature in each interface, on a small and a large input.
 """

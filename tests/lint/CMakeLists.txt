@@ -30,7 +30,7 @@ add_test(NAME run_steps COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}
 set_tests_properties(skip_check new_files PROPERTIES LABELS lint TIMEOUT 120)
 set_tests_properties(run_steps PROPERTIES LABELS lint TIMEOUT 600)
 
-foreach(name ci_run doc_links library_updates released_tests)
+foreach(name benchmark_page ci_run doc_links library_updates released_tests)
   add_test(NAME ${name} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)
   set_tests_properties(${name} PROPERTIES LABELS lint TIMEOUT 120)
 endforeach()

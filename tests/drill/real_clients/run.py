@@ -2,7 +2,6 @@
 
     run.py                                        each fault, at the leader and at a follower
     run.py --faults stall,hang --at leader --clients jetcd
-    run.py --publish docs/guarantees.md           all faults; if they pass, writes the table of that page
     run.py --short                                the round of `make test-extra`"""
 import argparse
 import concurrent.futures
@@ -21,7 +20,7 @@ from far_member import enter_own_machine
 from faults import FAULTS
 from lib import releases, testing
 from lib.cluster import Implementation
-from table import publish, table
+from table import table
 from worker import ALL, BALANCED, ONE
 
 PLACES = ("leader", "follower")
@@ -43,15 +42,12 @@ def arguments():
     parser.add_argument("--short", action="store_true", help="the leader's disk hangs; longer timeouts, and no jetcd")
     parser.add_argument("--jobs", type=int, default=2, help="how many rounds run at once")
     parser.add_argument("--verbose", action="store_true", help="describe all failed calls, also those on etcd")
-    parser.add_argument("--publish", metavar="PAGE", help="write the table for one endpoint into this page")
     parser.add_argument("--bin-dir", default="build/release/bin")
     parser.add_argument("--work-dir", default="build/release/tests/conformance", help="where the clients are built")
     args = parser.parse_args()
     if args.short:
         args.faults, args.at = ["hang"], ["leader"]
         args.clients = [kind for kind in args.clients if kind != "jetcd"]
-    if args.publish and (args.faults, args.at, args.clients) != (list(FAULTS), list(PLACES), list(programs.KINDS)):
-        parser.error("--publish needs all faults, places and clients")
     return args
 
 
@@ -120,8 +116,6 @@ def main():
         print("\n" + table(results, args.at, reach))
     if failed:
         sys.exit("\nthese rounds have failed: " + ", ".join(" ".join(name) for name in failed))
-    if args.publish:
-        publish(args.publish, table(results, args.at, ONE))
 
 
 if __name__ == "__main__":

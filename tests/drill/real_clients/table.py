@@ -1,7 +1,4 @@
-"""The failed calls of all rounds, as the tables of docs/guarantees.md."""
-import pathlib
-import re
-
+"""The failed calls of all rounds, as tables. docs/benchmarks.md has the one for one endpoint."""
 from faults import FAULTS
 
 TITLES = {"go": "Go", "pick_first": "`pick_first`", "round_robin": "`round_robin`", "jetcd": "jetcd", "libkvd": "libkvd",
@@ -29,11 +26,3 @@ def table(results, places, reach):
              "|---" * (len(kinds) + 1) + "|"]
     lines += [row(FAULTS[fault].title, *(cell(fault, kind) for kind in kinds)) for fault in FAULTS if has("kvd", fault)]
     return "\n".join(lines)
-
-
-def publish(path, new):
-    """Replaces the table of a page that has the same heading."""
-    page = pathlib.Path(path)
-    text, count = re.subn(re.escape(new.splitlines()[0]) + r"(\n\|.*)+", lambda _: new, page.read_text(encoding="utf-8"))
-    assert count == 1, f"{path} has {count} such tables"
-    page.write_text(text, encoding="utf-8")
