@@ -13,6 +13,7 @@ An interrupted run with the same programs continues from there; remove it to sta
 import collections
 import hashlib
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -26,17 +27,7 @@ from lib.suites import FAIL, PASS, SKIP, SUITES
 DOCUMENT = os.path.join(ROOT, "docs", "compatibility.md")
 ON_ETCD_TOO = f"Fails on etcd {RELEASES['3.7']} too, in the same setting."
 UNKNOWN = "**The reason is not known.**"
-HEAD = """# Compatibility
-
-These are the results of **{origin}**.
-
-`make proof` runs the test suites of etcd and of Kubernetes on kvd, and writes this page. It needs root. The tests are
-unchanged: they get kvd where they start an etcd. The numbers count top-level tests, of which many have dozens of cases.
-Some tests of these suites start no server program.
-
-| suite | version | passed | failed on kvd only | failed on etcd too | skipped by the suite |
-|---|---|---|---|---|---|
-"""
+HEAD = pathlib.Path(ROOT, "scripts/reference/compatibility.md").read_text(encoding="utf-8")
 
 # failed: test -> reason. unsteady: the tests that passed only when they ran alone.
 Outcome = collections.namedtuple("Outcome", "passed skipped failed unsteady")

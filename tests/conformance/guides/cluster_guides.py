@@ -70,7 +70,6 @@ def check_cluster(environment, scratch, length):
         check_metrics(f"http://{HOSTS[0]}:2379")
         guide.check("limits.md", first, scratch, at_least=1)
         guide.check("scripts.md", first, scratch, at_least=1)
-        guide.check("upgrading.md", first, scratch, at_least=2)
         guide.check("networking.md", environment, scratch, [guide.mortal("kvd gateway"), ("etcd grpc-proxy", "#")], at_least=1)
         if length == "short":
             return

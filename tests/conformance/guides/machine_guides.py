@@ -35,6 +35,7 @@ def pack(args, path):
 def installing(args, cluster):
     page = guide.Page("installing.md")
     page.leave("deployment/debian_package.py", "make dist")
+    page.leave(None, "make programs")  # `make run` builds this target
     page.leave("deployment/debian_package.py", "apt install", "apt purge")  # with dpkg, under a real systemd
     page.leave("deployment/container_image.py", "docker build", "docker run")  # with buildah and chroot
     page.leave("deployment/statefulset.py", "kubectl apply", "kubectl scale")
@@ -43,10 +44,13 @@ def installing(args, cluster):
     assert set(re.findall(r"kvd[-_:](\d+\.\d+\.\d+)", page.text)) == {folder.split("-")[1]}, "the page names another version"
     install = page.take_block("tar xf")
     for machine in cluster:
-        machine.write("/usr/local/bin/editor", '#!/bin/sh\ntest -w "$1"\n', 0o755)
         machine.run(f"cp {first.directory}/archive {folder}.tar.gz")
-        machine.run(install if machine is first else install.removesuffix(page.take("systemctl enable")))
+        machine.run(install)
+    first.run(page.take("systemctl enable"))
     first.until(page.take("kvctl endpoint health"), says="is healthy")
+    assert "is healthy" in first.run(page.take("kvctl endpoint health --cluster"))
+    assert "Snapshot saved" in first.run(page.take("kvctl snapshot save"))
+    first.until(page.take("kvctl status"), says="The cluster is healthy")
     first.run("systemctl stop kvd; rm -r /var/lib/kvd")
 
     def for_member(machine):
