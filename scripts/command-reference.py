@@ -10,7 +10,7 @@ from tool_help import Command, Flag, Tool, read_tool
 
 INTRODUCTIONS = {
     "kvctl": """It has the commands, flags, output and exit codes of `etcdctl`, and more commands.
-[First steps](first-steps.md) shows it at work, and [Networking](networking.md) explains endpoints and proxies.
+[First steps](first-steps.md) shows it at work, and [Networking](bootstrapping.md#networking) explains endpoints and proxies.
 [Scripts](scripts.md) has the fields of `-w json`.
 
 A flag of every command can also be a variable: `--endpoints` is `KVCTL_ENDPOINTS` or `ETCDCTL_ENDPOINTS`. It is an error to

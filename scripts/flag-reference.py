@@ -6,6 +6,15 @@
 import subprocess
 import sys
 
+INTRODUCTION = """\
+This page lists every flag of the server `kvd`, as `kvd --help` does. To change one on a running cluster, follow
+[Change a setting](production.md#change-a-setting).
+
+You can give each flag as a variable instead. For example, `--data-dir` is `ETCD_DATA_DIR`, or `KVD_DATA_DIR`.
+[Cluster file and configuration file](config-file.md) explains the other sources of settings, the units, and `--check-config`.
+
+A flag marked (\\*) has no effect. kvd accepts it so that etcd's command lines keep working."""
+
 
 def unwrapped(lines):
     """Joins the lines of each explanation."""
@@ -21,9 +30,8 @@ def unwrapped(lines):
 def page(lines):
     first = next(i for i, line in enumerate(lines) if line.startswith("Every flag"))
     groups = lines.index("", first)
-    yield "# Configuration\n\n<!-- Written by scripts/flag-reference.py from src/server/config/settings.inc. -->\n"
-    yield from (line.replace("*", "\\*") for line in lines[first:groups])
-    yield "See also [the configuration file, variables and `--check-config`](config-file.md)."
+    yield "# Flags\n\n<!-- Written by scripts/flag-reference.py from src/server/config/settings.inc. -->\n"
+    yield INTRODUCTION
     for line, following in zip(lines[groups:], lines[groups + 1:] + [""]):
         if line.startswith("  --") and following.startswith("    "):
             flag, _, default = line.strip().partition(" ")

@@ -1,6 +1,6 @@
 # A member as a static pod: /etc/kubernetes/manifests/etcd.yaml of a control-plane machine. Flags, paths and probes are those
 # that kubeadm writes for etcd, except for the longer startup probe. Replace 10.0.0.1 and m1.
-# If kubeadm manages the control plane, follow "kubeadm" in docs/migrating.md: its next upgrade overwrites this file.
+# If kubeadm manages the control plane, follow docs/kubeadm.md: its next upgrade overwrites this file.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -287,7 +287,7 @@ def take_over(release, count, *former_values):
             release.refuses("removeMemberOnContainerTermination=false first", *upgrade, preset)
             release.helm("upgrade", "shop", FORMER_CHART, "--reuse-values", "--set=removeMemberOnContainerTermination=false")
             release.await_members(count)
-        release.follow_page("Take over")
+        release.follow_page("Switch the chart")
         release.await_members(count)
         assert all("took over the data of etcd" in pod.log() for pod in release.ready())
         assert release.secrets() == secrets and [release.member_id(i) for i in range(count)] == ids

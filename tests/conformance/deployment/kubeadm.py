@@ -165,7 +165,7 @@ def takeover(scene):
     scene.take_over()
     open_page(scene)
     scene.stop_member(scene.first)
-    scene.first.run(scene.migrating.take_block("DATA="))
+    scene.first.run(guide.Page("migrating.md").take_block("DATA="))
     scene.start_member(scene.first, "etcd")
     scene.check("etcd runs on the exported data", "etcd")
 

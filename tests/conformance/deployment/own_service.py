@@ -1,4 +1,4 @@
-"""Three booted Debian machines move from the package etcd-server to kvd's service, as migrating.md and own-service.md print it.
+"""Three booted Debian machines move from the package etcd-server to kvd's service, as docs/migrating.md prints it.
 
 Then etcd-server is purged and the machines reboot. Every key must be on every member.
 
@@ -20,7 +20,7 @@ from lib.machine import on_all
 from lib.migration import Dialogue
 from lib.releases import ROOT
 
-MIGRATING, OWN = guide.Page("migrating.md"), guide.Page("own-service.md")
+PAGE = guide.Page("migrating.md")
 DATA, WAL = "/var/lib/etcd/default", "/var/lib/etcd/wal"
 
 
@@ -65,7 +65,7 @@ class Cluster:
 
     def replace(self, command, stop, start):
         endpoints = ",".join(f"{host.address}:2379" for host in self.hosts)
-        dialogue = Dialogue(self.first.start(command.replace("…", f"--endpoints={endpoints}")))
+        dialogue = Dialogue(self.first.start(command, ETCDCTL_ENDPOINTS=endpoints))
         for _ in self.hosts:
             host = {host.name: host for host in self.hosts}[dialogue.asks_to_stop()]
             host.run(stop)
@@ -76,44 +76,45 @@ class Cluster:
 
 def name_kvd_in_unit(host):
     # systemctl edits only on a terminal.
-    host.run(f"script -qec '{MIGRATING.take('systemctl edit --full')}' /dev/null", EDITOR="sed -i s,/usr/bin/etcd,/usr/bin/kvd,")
+    host.run(f"script -qec '{PAGE.take('systemctl edit --full')}' /dev/null", EDITOR="sed -i s,/usr/bin/etcd,/usr/bin/kvd,")
 
 
 def take_over(cluster):
-    on_all(cluster.hosts, MIGRATING.take("systemctl stop etcd"))
+    on_all(cluster.hosts, PAGE.take("systemctl stop etcd"))
     for host in cluster.hosts:
         name_kvd_in_unit(host)
-    on_all(cluster.hosts, MIGRATING.take("systemctl start etcd"))
+    on_all(cluster.hosts, PAGE.take("systemctl start etcd"))
 
 
 def migrate(cluster):
     def start(host):
         name_kvd_in_unit(host)
-        host.run(MIGRATING.take("systemctl start etcd"))
+        host.run(PAGE.take("systemctl start etcd"))
 
-    cluster.replace(MIGRATING.take("kvctl … migrate"), MIGRATING.take_block("systemctl stop etcd\nmv"), start)
+    cluster.replace(PAGE.take("kvctl migrate"), PAGE.take_block("systemctl stop etcd\nmv"), start)
 
 
 def move(cluster, host):
-    host.run(OWN.take_block("grep"))
-    status = host.run(OWN.take("systemctl status"))
+    host.run(PAGE.take_block("grep"))
+    status = host.run(PAGE.take("systemctl status"))
     host.run("install -o kvd -m 600 /etc/etcd/* /etc/kvd\n"
              f"find /etc/kvd -name kvd.env -o -name etcd.yaml | xargs sed -i 's,/etc/etcd,/etc/kvd,; s,{DATA},/var/lib/kvd,'")
-    host.run(OWN.take_block("ls -d").splitlines()[0], code=2)  # too early
-    host.run(OWN.take_block("systemctl disable --now etcd"))
+    host.run(PAGE.take_block("ls -d"), code=2)  # too early
+    host.run(PAGE.take_block("systemctl disable --now etcd"))
     if host is cluster.with_flags:
         assert f"--wal-dir={WAL}" in status, status
         host.run("echo ETCD_WAL_DIR=/var/lib/kvd-wal/wal >> /etc/kvd/kvd.env\n"
                  f"mkdir /var/lib/kvd-wal; mv {WAL} /var/lib/kvd-wal; chown -R kvd:kvd /var/lib/kvd-wal")
-    host.run(OWN.take_block("ls -d"))
-    host.run(OWN.take_block("find"))
+    host.run(PAGE.take_block("ls -d"))
+    host.run(PAGE.take_block("find"))
+    host.until(PAGE.take("kvctl endpoint health"))
     host.run("systemctl start etcd", code=1, says="masked")
     cluster.write()
 
 
 def start_etcd(host):
     host.run("systemctl is-enabled etcd", code=1, says="masked")
-    host.run(OWN.take_block("systemctl unmask"))
+    host.run(PAGE.take_block("systemctl unmask"))
 
 
 def download_etcd_server(work):
@@ -147,15 +148,15 @@ def main():
 
         (take_over if args.way == "takeover" else migrate)(cluster)
         cluster.check("etcd", "kvd in etcd's unit")
-        cluster.first.run(f"dpkg -i {package}", says="own-service.md")
+        cluster.first.run(f"dpkg -i {package}", says="migrating.md#move-to-kvds-own-service")
         members = cluster.first.run("kvctl member list")
         for host in hosts:
             move(cluster, host)
-        assert "own-service.md" not in cluster.first.run(f"dpkg -i {package}")
+        assert "migrating.md#move-to-kvds-own-service" not in cluster.first.run(f"dpkg -i {package}")
         cluster.check("kvd", "kvd in its own unit")
 
         cluster.with_flags.run("apt install -y /packages/kvd-etcd-compat_*; etcdctl endpoint health")
-        on_all(hosts, f"echo y | {OWN.take('apt purge')}; test ! -e /var/lib/etcd; rm -r /etc/etcd")
+        on_all(hosts, f"echo y | {PAGE.take('apt purge')}; test ! -e /var/lib/etcd; rm -r /etc/etcd")
         cluster.check("kvd", "etcd-server is purged")
         for host in hosts:
             host.reboot()
@@ -164,12 +165,9 @@ def main():
 
         if args.way == "migrate":
             cluster.with_flags.run("apt remove -y kvd-etcd-compat")
-            stop = [install_etcd, OWN.take_block("systemctl disable --now kvd"), OWN.take_block("mv -T --backup")]
-            cluster.replace("kvctl … migrate --to=etcd", "\n".join(stop), start_etcd)
+            stop = [install_etcd, PAGE.take_block("systemctl disable --now kvd"), PAGE.take_block("mv -T --backup")]
+            cluster.replace(PAGE.take("kvctl migrate --to=etcd"), "\n".join(stop), start_etcd)
             cluster.check("etcd", "back in etcd's unit")
-            OWN.leave("guides/migration_guides.py", "kvutl export")
-            OWN.names_only("kvctl migrate")
-            OWN.finish()
 
 
 main()

@@ -64,13 +64,12 @@ def check_cluster(environment, scratch, length):
     first = {**environment, "ETCDCTL_ENDPOINTS": f"{HOSTS[0]}:2379"}
     with contextlib.ExitStack() as stack:
         members = start_members(stack, scratch)
-        guide.check("bootstrapping.md", environment, scratch, at_least=1)
+        guide.check("bootstrapping.md", environment, scratch, [guide.mortal("kvd gateway"), ("etcd grpc-proxy", "#")], at_least=2)
         # Profiles take half a minute, and need Go and a browser.
         guide.check("monitoring.md", environment, scratch, [("curl -o profile", "#"), ("go tool pprof", "#")], at_least=3)
         check_metrics(f"http://{HOSTS[0]}:2379")
         guide.check("limits.md", first, scratch, at_least=1)
         guide.check("scripts.md", first, scratch, at_least=1)
-        guide.check("networking.md", environment, scratch, [guide.mortal("kvd gateway"), ("etcd grpc-proxy", "#")], at_least=1)
         if length == "short":
             return
         for member in members:

@@ -75,8 +75,9 @@ def installing(args, cluster):
 
 def config_file(args, cluster):
     page = guide.Page("config-file.md")
-    page.names_only("kvctl migrate --settings", "kvctl put", "kvutl client", "kvutl cluster-file")
-    page.leave("guides/production_guide.py", "kvd --check-config")
+    page.names_only("kvctl migrate --settings", "kvctl put", "kvutl client", "kvutl cluster-file", "kvutl init")
+    page.leave("guides/production_guide.py", "kvd --check-config", "kvutl cluster-file --output")
+    page.leave(None, "kvd --cluster-file")  # the service gives the same settings as variables
     certificates = services.make_certificates(cluster)
     for machine in cluster:
         machine.provide(*services.tools(args))

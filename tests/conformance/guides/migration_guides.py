@@ -17,18 +17,17 @@ PKI = "/etc/ssl/etcd/ssl"
 V2_KEY = "ETCDCTL_API=2 etcdctl --endpoints {} {} set /network/config old"
 
 
-def export_from_own_service(migrating, machine):
-    page = guide.Page("own-service.md")
+def export_from_own_service(page, machine):
     machine.run("mv -T /var/lib/etcd /var/lib/kvd; chown -R root: /var/lib/kvd")
-    machine.run(page.take("install -d", "kvutl export", "mv -T --backup"))
+    machine.run(page.take("install -d", "kvutl export /var/lib/kvd", "mv -T --backup=numbered /var/lib/kvd"))
     machine.run("sed -i s,/var/lib/etcd,/var/lib/etcd/default, /etc/etcd.env")
     # With Debian's directory, the other recipe must change nothing until DATA is corrected.
-    machine.run("set +e\n" + migrating.take_block("DATA="), code=1)
+    machine.run("set +e\n" + page.take_block("DATA="), code=1)
     machine.run("test -d /var/lib/etcd/default/member; test ! -e /var/lib/etcd/member")
 
 
 def take_over(args, cluster):
-    page = guide.Page("migrating.md", {"…": "/var/lib/etcd", "version 3.6": "version 3.5"})
+    page = guide.Page("migrating.md", {"version 3.6": "version 3.5"})
     for machine in cluster:
         machine.provide(*services.tools(args), *services.etcd_tools("3.5"))
     services.start_cluster(cluster, "etcd", **{"enable-v2": "true"})
@@ -92,10 +91,25 @@ class Host:
     def start(self, program, flags):
         if self.is_kubespray:
             self.machine.write("/etc/etcd.env", services.as_variables(self.settings | flags))
-            self.machine.edit(self.page.take("systemctl edit etcd"), self.page.block("[Service]").replace("kvd", program))
+            drop_in = self.page.block("[Service]").replace("/usr/bin/kvd", f"/usr/local/bin/{program}")
+            self.machine.edit(self.page.take("systemctl edit etcd"), drop_in)
         else:
             self.machine.edit(self.page.take("systemctl edit --full"), services.unit("etcd", program, self.settings | flags))
         self.machine.run(self.page.take("systemctl start"))
+
+
+def in_shell(page, command):
+    """The command, in the shell that the page prepares."""
+    return page.take_block("export ETCDCTL_ENDPOINTS") + "\n" + page.take(command)
+
+
+def expect_lines(shown, output):
+    """The output has the lines that the page shows, apart from names, figures and the table of the members."""
+    def plain(text):
+        return re.sub(r"[\d.]+( [kM]B)?", "N", text)
+
+    for line in shown.splitlines():
+        assert line.startswith(("$", "+", "|", "…")) or "waiting" in line or plain(line) in plain(output), (line, output)
 
 
 def replace_by_hand(command, hosts, program, count):
@@ -110,7 +124,7 @@ def replace_by_hand(command, hosts, program, count):
 def replace_by_script(page, admin, hosts):
     request = pathlib.Path(admin.directory, "request")
     admin.write("/root/replace-member", "#!/bin/sh" + HOOK.format(request=request), 0o755)
-    command = admin.start(page.take("kvctl … migrate --run"))
+    command = admin.start(in_shell(page, "kvctl migrate --run"))
     for expected in len(hosts) * ["stop", "start"]:
         command.wait_for(lambda _: request.exists())
         step, name, program, address, flags = request.read_text().splitlines()
@@ -125,15 +139,16 @@ def replace_by_script(page, admin, hosts):
 
 def migrate(args, cluster):
     endpoints = [f"https://{machine.address}:2379" for machine in cluster]
-    page = guide.Page("migrating.md", {"…": f"--endpoints={','.join(endpoints)}", "ONE-MEMBER": endpoints[0]})
-    page.leave("deployment/kubeadm.py", "kubeadm init", "kubeadm upgrade", "kubectl -n", "mv /etc/kubernetes", "cp -r")
+    page = guide.Page("migrating.md")
+    page.leave("deployment/own_service.py", "grep -zP", "systemctl status", "systemctl disable --now etcd",
+               "mv -T /var/lib/etcd", "chown -R", "ls -d", "find /etc", "systemctl mask", "apt purge",
+               "systemctl disable --now kvd", "systemctl unmask", "systemctl enable")
     page.leave("guides/migration_guides.py", "ETCDCTL_API=2", "kvctl endpoint health", "kvctl endpoint status",
                "kvctl endpoint hashkv", "etcdutl snapshot restore")
-    page.leave(None, "podman push", "crictl ps")
-    page.leave("guides/migration_guides.py", "DATA=", "kvutl export")
+    page.leave("guides/migration_guides.py", "DATA=", "kvutl export $DATA", "kvutl export /var",
+               "mv -T --backup=numbered /var/lib/kvd")
     page.leave("migration/way_back.py", "kvctl downgrade enable")
-    page.names_only("kvctl migrate", "systemctl stop", "kvd --check-config", "kvctl snapshot save")
-    page.leave("migration/old_releases.py", "make test-all")
+    page.names_only("kvctl snapshot save")
     certificates = services.make_certificates(cluster)
     hosts = {machine.name: Host(page, machine, cluster, machine is cluster[-1]) for machine in cluster}
     for machine in cluster:
@@ -142,11 +157,12 @@ def migrate(args, cluster):
     on_all(cluster, "systemctl start etcd")
     admin = cluster[-1]
     admin.run(V2_KEY.format(endpoints[0], f"--ca-file {PKI}/ca.pem --cert-file {PKI}/m3.pem --key-file {PKI}/m3.key"))
+    admin.run(f"mkdir -p /etc/etcd; cd /etc/etcd; cp {PKI}/ca.pem .; cp {PKI}/m3.pem client.pem; cp {PKI}/m3.key client.key")
     admin.environment |= {"ETCDCTL_CACERT": f"{PKI}/ca.pem", "ETCDCTL_CERT": f"{PKI}/m3.pem", "ETCDCTL_KEY": f"{PKI}/m3.key",
                           "ETCDCTL_COMMAND_TIMEOUT": "30s"}
 
     def run_there(command, **expected):
-        return admin.run(page.take(command), ETCDCTL_ENDPOINTS=endpoints[0], **expected)
+        return admin.run(in_shell(page, command), **expected)
 
     def expect(release):
         admin.until(f"kvctl --endpoints {endpoints[0]} endpoint health --cluster")
@@ -155,22 +171,25 @@ def migrate(args, cluster):
             admin.run(f"kvctl --endpoints {endpoint} endpoint status", says=f", {release}.")
 
     admin.until(f"kvctl --endpoints {endpoints[0]} put precious data")
-    admin.run(page.take("kvctl --endpoints=ONE-MEMBER"), says="Snapshot saved")
+    run_there("kvctl snapshot save --require", says="Snapshot saved")
+    for machine in cluster:  # one has variables, the others have flags
+        machine.run(page.take_block("PID="), says="kvd accepts these settings")
     admin.write("/etc/etcd.yml", "name: m3\ndata-dir: /var/lib/etcd\nenable-v2: true\n")
-    admin.run(page.take("kvctl … migrate --dry-run"), code=1, says="/network/config")
+    run_there("kvctl migrate --dry-run --settings", code=1, says="/network/config")
 
     # Interrupted after one member, and continued without the v2 key.
-    dialogue = replace_by_hand(admin.start(page.take("kvctl … migrate --v2")), hosts, "kvd", 1)
+    dialogue = replace_by_hand(admin.start(in_shell(page, "kvctl migrate --v2")), hosts, "kvd", 1)
     of_etcd = hosts[dialogue.asks_to_stop()].machine
     dialogue.command.type("no")
     output = dialogue.command.finish(code=1, says="/network/config")
-    for line in page.block("m1: etcd is").splitlines():
-        assert "waiting" in line or re.search(re.sub(r"m1|146114", r"\\w+", line), output), (line, output)
+    for shown in ("$ kvctl migrate\n", "m1 is removed", "waiting: m1"):
+        expect_lines(page.block(shown), output)
     admin.run(f"curl -sf --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY -X DELETE "
               f"https://{of_etcd.address}:2379/v2/keys/network?recursive=true")
-    admin.run(page.take("kvctl … migrate --dry-run"), says="Nothing has been changed")
-    replace_by_hand(admin.start(page.take("kvctl … migrate")), hosts, "kvd", 2).command.finish(says="All 3 members run kvd")
+    expect_lines(page.block("$ kvctl migrate --dry-run"), run_there("kvctl migrate --dry-run", says="Nothing has been changed"))
+    replace_by_hand(admin.start(in_shell(page, "kvctl migrate")), hosts, "kvd", 2).command.finish(says="All 3 members run kvd")
     expect("3.7")
+    run_there("kvctl status", says="The cluster is healthy")
     run_there("kvctl del /_kvctl/migrate", says="0")
     admin.run(f"kvctl --endpoints {endpoints[0]} snapshot save new.db; etcdutl snapshot restore new.db --data-dir restored")
     admin.run("etcd --data-dir restored --listen-client-urls http://127.0.0.1:2479 "
@@ -178,7 +197,8 @@ def migrate(args, cluster):
     admin.until("env -i /usr/local/bin/etcdctl --endpoints 127.0.0.1:2479 get precious", says="data")
     testing.step("three members moved to kvd")
 
-    replace_by_hand(admin.start(page.take("kvctl --endpoints=https")), hosts, "etcd", 3).command.finish(says="members run etcd")
+    back = admin.start(in_shell(page, "kvctl migrate --to=etcd"))
+    replace_by_hand(back, hosts, "etcd", 3).command.finish(says="members run etcd")
     expect("3.5")
     testing.step("and back to etcd 3.5")
 

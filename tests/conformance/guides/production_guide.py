@@ -209,6 +209,7 @@ def second_site(site):
     api = Kubernetes(site.shared, site.args.kubernetes, "10.0.0.254", servers.split("=")[1] + ",https://10.0.0.4:2379",
                      ["namespace"], files)
     try:
+        voters[0].until(site.production.take("kvctl get /registry"), says="/registry/namespaces/default")
         api.kubectl("create", "configmap", "before")
         replica.run("kvctl get /registry/configmaps/default/before --keys-only", says="before")
         ip("link add island type bridge", "link set island up", *(f"link set {one.name} master island" for one in voters))

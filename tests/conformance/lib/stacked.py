@@ -1,4 +1,4 @@
-"""A control plane of lib/node_cluster.py that runs a Deployment, and its moves between etcd and kvd by docs/migrating.md."""
+"""A control plane of lib/node_cluster.py that runs a Deployment, and its moves between etcd and kvd by docs/kubeadm.md."""
 import itertools
 import json
 import re
@@ -28,12 +28,12 @@ class Stacked:
     def __init__(self, cluster, count, version, etcd):
         """`etcd`: the program with which the members begin, or None for kvd."""
         self.cluster = cluster
-        self.migrating, self.recovery = guide.Page("migrating.md"), guide.Page("recovery-kubeadm.md")
+        self.page, self.recovery = guide.Page("kubeadm.md"), guide.Page("recovery-kubeadm.md")
         self.shell = SYSTEMCTL + self.recovery.take_block("PKI=") + "\n"
         self.sizes = itertools.count(2)
         self.marks = set()  # one ConfigMap for each step
         self.first = cluster.init(version, etcd)
-        self.images = {"kvd": self.migrating.take("podman push").split()[-1],
+        self.images = {"kvd": self.page.take("podman push").split()[-1],
                        "etcd": re.search(r"image: (\S+)", self.first.path(MANIFEST).read_text())[1]}
         if not etcd:
             self.images["kvd"] = self.images.pop("etcd")
@@ -72,9 +72,9 @@ class Stacked:
         testing.step(f"{step}; the Deployment has {size} pods")
 
     def name_image(self):
-        lines = self.migrating.block("etcd:").splitlines()[2:]
+        lines = self.page.block("etcd:").splitlines()[2:]
         self.first.write("/run/edit.sed", "".join(f"/^      local:$/a\\    {line}\n" for line in lines))
-        self.first.run(self.migrating.take("kubectl -n"), says="edited", EDITOR="sed -i -f /run/edit.sed")
+        self.first.run(self.page.take("kubectl -n"), says="edited", EDITOR="sed -i -f /run/edit.sed")
 
     def stop_member(self, node):
         node.run(self.shell + self.recovery.take_block("mv /etc/kubernetes"))
@@ -101,14 +101,11 @@ class Stacked:
         self.check("kvd has taken over the data directory")
 
     def migrate(self, program):
-        endpoints = ",".join(f"https://{node.address}:2379" for node in self.running())
-        certificates = " ".join(re.search(r"`(--cacert=ca.crt\s[^`]+)`", self.migrating.text)[1].split())
-        dialogue = Dialogue(self.first.start(
-            f"cd /etc/kubernetes/pki/etcd; kvctl {certificates} --endpoints={endpoints} migrate --to={program}"))
+        dialogue = Dialogue(self.first.start(self.page.take_block("PKI=") + (" --to=etcd" if program == "etcd" else "")))
         for _ in self.running():
             node = self.cluster.nodes[dialogue.asks_to_stop()]
             self.stop_member(node)
-            node.run(self.migrating.take("mv -T --backup=numbered /var/lib/etcd /var/lib/etcd.before"))
+            node.run(self.page.take("mv -T --backup=numbered /var/lib/etcd /var/lib/etcd.before"))
             self.start_member(node, program, dialogue.confirm()["initial-cluster"])
         dialogue.command.finish(says=f"All 3 members run {program}")
         self.check(f"the members have moved to {program}", program)
