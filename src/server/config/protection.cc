@@ -80,6 +80,8 @@ bool MayLackPeerTls(const Port& peers, const ParseResult& settings, bool has_dat
   // A proxy may end TLS for this member, but the member then sees no certificates.
   if (HasSecureUrl(config.advertise_peer_urls))
     return settings.Given("listen-peer-urls") && !peers.tls.client_cert_auth && FilterOf(peers).empty();
+  // These certificates keep nobody out, and the member needs one as soon as a peer has an https URL.
+  if (RequestForTls(peers) == "--peer-auto-tls") return true;
   const bool founds_without_tls = !has_data && config.initial_cluster_state == ClusterState::kNew &&
                                   config.library.join.empty() && !config.initial_cluster.empty() &&
                                   !absl::StrContains(config.initial_cluster, "s://");
