@@ -1,5 +1,6 @@
 #include "server/config/ignored_settings.h"
 
+#include <filesystem>
 #include <string>
 
 #include "absl/strings/ascii.h"
@@ -20,12 +21,25 @@ Draft Finished(Draft draft, const HostAccess& host_access) {
   return draft;
 }
 
+// The value that would count, in one spelling: "d", "d/" and "./d" are the same directory.
+std::string ResultOf(const Flag& flag, const Draft& draft, const HostAccess& host_access) {
+  std::string value = GetFlag(flag, Finished(draft, host_access));
+  const std::string_view name = Resolve(flag).name;
+  if (name == "log-outputs" && value == "default") return "stderr";
+  if (value.empty() || !(name.ends_with("-dir") || name.ends_with("-file"))) return value;
+  std::filesystem::path path = ".";
+  for (const std::filesystem::path& part : std::filesystem::path(value)) {
+    if (!part.empty() && part != ".") path /= part;
+  }
+  return path;
+}
+
 bool WouldChange(const Flag& flag, const std::string& value, const Draft& draft,
                  const HostAccess& host_access) {
   if (Resolve(flag).status != FlagStatus::kActive) return false;
   Draft changed = draft;
   return !SetFlag(flag, value, changed).ok() ||
-         GetFlag(flag, Finished(changed, host_access)) != GetFlag(flag, Finished(draft, host_access));
+         ResultOf(flag, changed, host_access) != ResultOf(flag, draft, host_access);
 }
 
 // Packages and images set variables by themselves, so a hidden one is a fault only if the file has nothing in its place.

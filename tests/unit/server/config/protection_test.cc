@@ -105,6 +105,21 @@ TEST(Protection, PeerCertificatesWithoutHttps_StartOnlyWhileTlsIsTurnedOn) {
   EXPECT_THAT(RefusalOf(first_step), HasSubstr("--peer-client-cert-auth would not protect the peer port"));
 }
 
+TEST(Protection, NewClusterWithSelfSignedPeers_MayTurnOnTlsLater) {
+  const std::string urls = absl::StrReplaceAll(kPeerUrls, {{"https", "http"}});
+  EXPECT_EQ(RefusalOf(urls + "--peer-auto-tls"), "");
+  EXPECT_THAT(RefusalOf(urls + "--peer-auto-tls --peer-trusted-ca-file=ca"), HasSubstr("would not protect"));
+}
+
+TEST(Protection, FlagBesideTheFile_MaySpellTheSameValueDifferently) {
+  for (const char* flag : {"--data-dir=/var/d/", "--data-dir=/var//./d", "--log-outputs=stderr"})
+    EXPECT_EQ(RefusalOf(flag, {}, "data-dir: /var/d"), "") << flag;
+  EXPECT_EQ(RefusalOf("--data-dir=./d", {}, "data-dir: d/"), "");
+  // `link/..` need not be the directory of the link.
+  for (const char* flag : {"--data-dir=var/d", "--data-dir=/var/link/../d", "--log-outputs=stdout"})
+    EXPECT_THAT(RefusalOf(flag, {}, "data-dir: /var/d"), HasSubstr("would have no effect")) << flag;
+}
+
 TEST(Protection, FlagBesideTheFile_IsRefusedIfItWouldChangeTheResult) {
   EXPECT_EQ(RefusalOf("--name=a --data-dir=a.etcd --max-wals=5 --pre-vote=false --debug", {}, "name: a"), "");
   EXPECT_THAT(RefusalOf("--data-dir=/volume", {}, "name: a"), HasSubstr("put data-dir into the file"));
