@@ -105,7 +105,7 @@ backup: the members would lose the key of their archive. {{ $keep }}, or set bac
 {{- end }}
 {{- if kindIs "invalid" $client.enableAuthentication }}
 {{- if and $lost.ETCD_TRUSTED_CA_FILE (ne (toString $client.secureTransport) "false") }}
-auth.client: clients would no longer need a certificate. {{ $keep }}, or set auth.client.enableAuthentication to false.
+auth.client: clients would no longer need a certificate. {{ $keep }}, or set auth.client.enableAuthentication to false, and auth.client.secureTransport to true so that the port keeps TLS.
 {{- else if and (or $lost.ETCD_CERT_FILE $lost.ETCD_AUTO_TLS) (kindIs "invalid" $client.secureTransport) }}
 auth.client: the client port would lose TLS. {{ $keep }}, or set auth.client.secureTransport to false.
 {{- end }}
