@@ -130,9 +130,8 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   Nanos Now() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) { return clock.Now(); }
   // The leases with a deadline up to this time have expired. It never decreases.
   Nanos ExpiredUpTo() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    const bool is_paused = !pauses.empty() && !KVD_MUTANT("lease_expires_during_renewal");
-    return expired_up_to =
-               std::max(expired_up_to, std::min(clock.Settled(), is_paused ? *pauses.begin() : kForever));
+    return expired_up_to = std::max(expired_up_to,
+                                    std::min(clock.Settled(), pauses.empty() ? kForever : *pauses.begin()));
   }
 
   Nanos Real() const { return executor.clock().Monotonic(); }

@@ -62,6 +62,15 @@ LeaseKeeper::LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& 
 // That round also waits for this member's disk, but the followers commit a revocation without it. So expiry pauses
 // meanwhile. It pauses for all leases, because the other renewals of a stream wait behind this one.
 void LeaseKeeper::RenewHere(std::vector<int64_t> ids, Renewed done) {
+  if (KVD_MUTANT("lease_expires_during_renewal")) {
+    return cluster_.LinearizableRead([this, ids, done = std::move(done)](Error error) mutable {
+      if (error != Error::kOk) return done(Error::kNotLeader, {});
+      if (!lessor_.NeedsEntry(ids)) return RenewAsLeader(ids, std::move(done));
+      lessor_.LogRenewals(ids, [this, ids, reply = std::move(done)](bool logged) mutable {
+        logged ? RenewAsLeader(ids, std::move(reply)) : reply(Error::kNotLeader, {});
+      });
+    });
+  }
   const Pause pause{lessor_.PauseExpiry(ids), Now()};
   auto renew = [this, pause, ids = std::move(ids), done = std::move(done)](Error error) mutable {
     const bool confirmed = error == Error::kOk && Leads();
