@@ -11,7 +11,7 @@
 # Both compile several source files at once (KVD_UNITY), so names in anonymous namespaces differ within a folder.
 #
 # kvd_test(NAME SOURCES ... DEPS ... [LABELS ...]): a GoogleTest binary, registered with ctest as NAME. The target
-# thread_tests builds the tests with the label `threads`, which CI also runs under ThreadSanitizer.
+# thread_tests builds the tests with the label `threads`, which the long test `tsan` runs under ThreadSanitizer.
 #
 # kvd_skipped_test(NAME REASON LABEL...): stands for a test that this configuration cannot build, so that ctest reports a skip.
 

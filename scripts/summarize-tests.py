@@ -55,16 +55,14 @@ def print_summary(runs: list[Run]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("results", nargs="+", type=pathlib.Path, help="BUILD_DIR/results")
-    parser.add_argument("--failures-of", nargs="+", type=pathlib.Path, default=[], metavar="RESULTS",
-                        help="runs that repeat tests in another build, and so are left out of the sum")
     args = parser.parse_args()
-    runs = {results: run for results in (*args.failures_of, *args.results) if (run := read_run(results))}
+    runs = {results: run for results in args.results if (run := read_run(results))}
     for results, run in runs.items():
         print_failures(results, run)
     if missing := [str(results) for results in args.results if results not in runs]:
         print(f"no summary, because these tests did not run to their end: {', '.join(missing)}")
         sys.exit(1)
-    print_summary([runs[results] for results in args.results])
+    print_summary(list(runs.values()))
 
 
 if __name__ == "__main__":

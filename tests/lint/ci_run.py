@@ -14,22 +14,18 @@ cmake_minimum_required(VERSION 3.25)
 project(planted NONE)
 enable_testing()
 include(cmake/KvdSchedule.cmake)
-foreach(target kvd kvctl kvutl thread_tests)
+foreach(target kvd kvctl kvutl)
   add_custom_target(${target})
 endforeach()
 function(plant name)
   add_test(NAME ${name} COMMAND sh -c "echo ${name} >> ran; eval \\"$PLANTED_${name}\\"" WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   set_property(TEST ${name} PROPERTY LABELS ${ARGN})
 endfunction()
-if(KVD_SANITIZE)
-  plant(race threads)
-else()
-  plant(unlabelled)
-  plant(first unit)
-  plant(slow unit)
-  kvd_core_tests("" first slow)
-  kvd_long_tests(some "" slow)
-endif()
+plant(unlabelled)
+plant(first unit)
+plant(slow unit)
+kvd_core_tests("" first slow)
+kvd_long_tests(some "" slow)
 """
 
 
@@ -49,16 +45,15 @@ class CiRun(unittest.TestCase):
         environment = {"PATH": os.environ["PATH"], **{f"PLANTED_{name}": text for name, text in commands.items()}}
         done = subprocess.run(["bash", self.top / ".ci/run"], env=environment, capture_output=True, errors="replace", check=False)
         self.assertEqual(done.returncode, code, done.stdout[-3000:] + done.stderr)
-        return done.stdout.rpartition("=== tsan ")[2].partition("\n")[2]
+        return done.stdout.rpartition("=== tidy ")[2].partition("\n")[2]
 
     def test_each_short_test_runs_once(self):
         self.assertRegex(self.ci(0), r"^\n100% tests passed, 0 tests failed out of 2\n\nTotal Test time .*\n$")
-        self.assertEqual((self.top / "ran").read_text().split(), ["first", "unlabelled", "race"])
+        self.assertEqual((self.top / "ran").read_text().split(), ["first", "unlabelled"])
 
     def test_failed_tests_end_the_log(self):
         end = self.ci(1, first="echo 100% tests passed, 0 tests failed out of 9; seq 100000; false",
-                      unlabelled=r"printf '%0400d\377\033\n' 0; false", race="echo a race; false")
-        self.assertIn("race, which failed in build/tsan\na race\n", end)
+                      unlabelled=r"printf '%0400d\377\033\n' 0; false")
         self.assertIn("first, which failed in build/release\n" + "".join(f"{i}\n" for i in range(99976, 100001)), end)
         self.assertIn(f"\n{'0' * 300}\n\n0% tests passed, 2 tests failed out of 2\n", end)
         self.assertRegex(end, r"FAILED:\n.* first \(Failed\).*\n.* unlabelled \(Failed\).*\n$")
