@@ -15,7 +15,8 @@ library_packages=(
 # Clang 14 is the default compiler (cmake/KvdMissing.cmake). Later releases of Debian do not have it, and build with GCC.
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
   library_packages+=(clang-14)
-  clang_linters=(clang-format-14 clang-tidy-14)
+  # This clang-tidy does not search the headers of libraries, where older ones spend two thirds of their time.
+  clang_linters=(clang-format-14 clang-tidy-22)
   sanitizer_packages=(libclang-rt-14-dev llvm-14 libpython3-dev)
 else
   clang_linters=(clang-tidy)

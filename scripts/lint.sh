@@ -22,9 +22,9 @@ for argument in "$@"; do
 done
 
 source scripts/lint-lib.sh
-clang_tidy=(clang-tidy-14)
+clang_tidy=(clang-tidy-22)
 # As with another compiler, the further checks of another version only warn.
-command -v clang-tidy-14 > /dev/null || clang_tidy=(clang-tidy '--warnings-as-errors=-*,clang-diagnostic-*')
+command -v clang-tidy-22 > /dev/null || clang_tidy=(clang-tidy '--warnings-as-errors=-*,clang-diagnostic-*')
 
 if [[ -n "$ref" ]]; then
   list=(git diff --name-only --diff-filter=d "$ref" --)

@@ -15,7 +15,7 @@ import sys
 BUILD = "build/lint"
 SOURCE_SUFFIXES = (".c", ".cc", ".cpp")
 TIDY = [
-    shutil.which("clang-tidy-14") or "clang-tidy", "--quiet", "-p", BUILD,
+    shutil.which("clang-tidy-22") or "clang-tidy", "--quiet", "-p", BUILD,
     # The findings are filtered here, because the compiler reaches the headers of src through links in the build folder.
     "--header-filter=.*", "--warnings-as-errors=-*", "--extra-arg=-Wno-error",
     "--extra-arg=-Wthread-safety",
