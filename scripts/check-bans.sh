@@ -27,7 +27,7 @@ ban '\bstd::random_device\b|\bs?rand\(\)|\bstd::mt19937|\babsl::BitGen\b|\bgetra
 ban '(system|high_resolution)_clock\b|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA-Z]time\((nullptr|NULL|0)\)|\babsl::(Now|ToChronoTime)\(' \
   'src/base/clock\.cc' 'the monotonic clock for durations, and base::Clock::Wall for labels' src tools
 ban 'steady_clock::now|\bSteadyNow\(' 'src/base/steady_time\.h|src/client/|src/embed/' 'ask the base::Clock that was given' src
-ban '(==|!=|find\(|_with\(|Contains\(.*,) ?"etcdserver: ' 'src/server/errors/' 'server::ErrorFromText' src tools
+ban '(==|!=|find\(|_with\(|Contains\(.*,) ?"etcdserver: ' 'src/common/errors/' 'ErrorFromText' src tools
 ban '"[^"]*(Input/output error|Too many open files|No space left)' - 'the error number: base/io_error.h' src tools
 # Calls to the machine's file system block anyway, and never run in the simulation.
 ban 'sleep_(for|until)\(|\bu?sleep\(|\bnanosleep\(|\babsl::SleepFor\(' \

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # The include rule of the source tree: a room includes only rooms below it.
 #
-#   base <- raft, wal, storage, net <- server <- tools
-#   base, net, storage/image, server/{errors,requests} <- client <- embed, tools
+#   base <- raft, wal, storage, net <- server <- embed, tools
+#   base, storage <- common <- server, client
+#   base, net, storage/image <- client <- embed, tools
 #
 # raft, wal, storage and net do not know one another. Within server, a part includes only parts below it. Headers are
 # named from the root of src/ ("wal/wal.h"), never by "../". Prints every line that breaks the rule.
@@ -22,13 +23,14 @@ allowed() {
   case "$1" in
     base) echo 'base' ;;
     raft | wal | storage | net) echo "base|$1|proto" ;;
-    client) echo 'base|net|storage|server|client' ;;
-    server) echo 'base|raft|wal|storage|net|server|proto' ;;
+    common) echo 'base|storage|common|proto' ;;
+    client) echo 'base|net|storage|common|client' ;;
+    server) echo 'base|raft|wal|storage|net|common|server|proto' ;;
   esac
 }
 
-rooms='base|raft|wal|storage|net|client|embed|server|tools|tests'
-for room in base raft wal storage net client server; do
+rooms='base|raft|wal|storage|net|common|client|embed|server|tools|tests'
+for room in base raft wal storage net common client server; do
   permitted=$(allowed "$room")
   while IFS= read -r hit; do
     [[ "$hit" =~ include\ \"($rooms)/ ]] || continue

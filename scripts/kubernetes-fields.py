@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the numbers, names and types of the fields of Kubernetes' stable kinds. Needs Go, which downloads their definitions:
 
-    scripts/kubernetes-fields.py v0.34.3 > src/server/kubernetes/fields.inc
+    scripts/kubernetes-fields.py v0.34.3 > src/common/kubernetes/fields.inc
 """
 import json
 import pathlib

@@ -1,6 +1,6 @@
 add_subdirectory(sim)
 add_subdirectory(support)
-foreach(room base raft wal storage net server embed cli kvctl kvutl sim bench drill)
+foreach(room base raft wal storage net common server embed cli kvctl kvutl sim bench drill)
   add_subdirectory(unit/${room})
 endforeach()
 add_subdirectory(lint)

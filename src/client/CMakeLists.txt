@@ -33,5 +33,5 @@ kvd_compile_together(kvd_client hidden)
 set_target_properties(kvd_client PROPERTIES CXX_VISIBILITY_PRESET hidden)
 target_include_directories(kvd_client PUBLIC ${kvd_SOURCE_DIR}/include)
 target_link_libraries(kvd_client
-  PUBLIC kvd_base kvd_client_channel kvd_proto kvd_server_errors kvd_server_requests gRPC::grpc++ absl::synchronization
+  PUBLIC kvd_base kvd_client_channel kvd_proto kvd_common_errors kvd_common_formats gRPC::grpc++ absl::synchronization
   PRIVATE kvd_warnings kvd_storage_image absl::cleanup)

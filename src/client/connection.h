@@ -25,10 +25,9 @@
 #include "client/transport.h"
 #include "client/waits.h"
 #include "client/worker.h"
+#include "common/formats/parse_request.h"
 #include "kvd/future.h"
 #include "kvd/status.h"
-#include "server/requests/parse_request.h"
-#include "server/requests/txn_codec.h"
 
 namespace kvd::embed {
 
@@ -113,7 +112,7 @@ class Connection {
     if (response.ParseFromString(bytes)) return response;
     if constexpr (std::is_convertible_v<Response*, google::protobuf::Message*>) {
       // By default protobuf stops at 100 levels of messages, and each level of a transaction has two.
-      if (server::ParseRequest(bytes, &response, 2 * server::kMaxTxnDepth + 2)) return response;
+      if (ParseRequest(bytes, &response, 2 * kMaxTxnDepth + 2)) return response;
     }
     return AfterSending(method, {Code::kInternal, "the response cannot be read"});
   }

@@ -117,7 +117,7 @@ Future<Result<LeaseInfo>> AsyncClient::DescribeLease(int64_t id, const CallOptio
   return connection_->Ask<pb::LeaseTimeToLiveResponse>(
       {"/etcdserverpb.Lease/LeaseTimeToLive", embed::Method::Kind::kRepeatable}, request.SerializeAsString(),
       options, [](pb::LeaseTimeToLiveResponse& response) -> Result<LeaseInfo> {
-        if (response.ttl() < 0) return embed::StatusOf(embed::Error::kLeaseNotFound);
+        if (response.ttl() < 0) return embed::StatusOf(Error::kLeaseNotFound);
         return LeaseInfo{response.id(),
                          std::chrono::seconds(response.grantedttl()),
                          std::chrono::seconds(response.ttl()),

@@ -4,8 +4,8 @@
 #include <string_view>
 #include <utility>
 
+#include "common/formats/service_phase.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "server/requests/service_phase.h"
 
 namespace kvd::embed {
 
@@ -43,7 +43,7 @@ void Login::Send(const Limit& limit, const std::string& endpoint, Done done) {
                     limit,
                     /*token=*/"",
                     endpoint,
-                    server::kRecoveryLoginKey},
+                    kRecoveryLoginKey},
                    [=, this, first = std::move(done)](const Status& status, const std::string& response) {
                      loop_.Post([=, this] {
                        if (!endpoint.empty() && ErrorOf(status) == Error::kNotSupportedForLearner)

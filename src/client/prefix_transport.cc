@@ -72,7 +72,7 @@ struct Confinement {
   template <typename Message>
   std::string Rewrite(const std::string& bytes) const {
     Message message;
-    if (!server::ParseRequest(bytes, &message, 2 * server::kMaxTxnDepth + 2)) return "\xff";
+    if (!ParseRequest(bytes, &message, 2 * kMaxTxnDepth + 2)) return "\xff";
     (*this)(message);
     return message.SerializeAsString();
   }

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "base/threads.h"
-#include "server/requests/service_phase.h"
+#include "common/formats/service_phase.h"
 
 namespace kvd::embed {
 namespace {
@@ -38,7 +38,7 @@ Status ToStatus(const grpc::Status& status) {
 
 void AddMetadata(const std::string& token, bool needs_leader, grpc::ClientContext* context) {
   // A member without a leader refuses at once, and the call goes to the next one.
-  context->AddMetadata(server::kFailsOverKey, "true");
+  context->AddMetadata(kFailsOverKey, "true");
   if (needs_leader) context->AddMetadata("hasleader", "true");
   if (!token.empty()) context->AddMetadata("token", token);
 }
@@ -175,8 +175,7 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
   void EndAfterSending(const Status& why) {
     const bool is_late_read =
         why.code() == Code::kDeadlineExceeded && request_.method.kind != Method::Kind::kWrite;
-    End(is_late_read && server::IsErrorOfMember(last_.message()) ? last_ : AfterSending(request_.method, why),
-        "");
+    End(is_late_read && IsErrorOfMember(last_.message()) ? last_ : AfterSending(request_.method, why), "");
   }
 
   void End(Status status, std::string response) {

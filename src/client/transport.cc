@@ -1,6 +1,6 @@
 #include "client/transport.h"
 
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 
 namespace kvd::embed {
 namespace {
@@ -18,7 +18,7 @@ bool MayFollowEffect(const Status& status) {
     case Code::kResourceExhausted:
       // etcd applies the write that exceeds its quota, and a response can be too large for the memory.
       return ErrorOf(status) == Error::kNoSpace || ErrorOf(status) == Error::kResponseTooLong ||
-             server::IsMemoryError(status.message());
+             IsMemoryError(status.message());
     default:
       return false;
   }

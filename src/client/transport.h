@@ -12,8 +12,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "client/waits.h"
+#include "common/errors/error.h"
 #include "kvd/status.h"
-#include "server/errors/error.h"
 
 namespace kvd::embed {
 
@@ -81,12 +81,11 @@ class Transport {
   virtual void Stop() {}
 };
 
-using server::Error;
 inline Error ErrorOf(const Status& status) {
-  return server::ErrorFromText(status.message());
+  return ErrorFromText(status.message());
 }
 inline Status StatusOf(Error error) {
-  return {static_cast<Code>(server::ErrorCode(error)), std::string(server::ErrorText(error))};
+  return {static_cast<Code>(ErrorCode(error)), std::string(ErrorText(error))};
 }
 
 // Whether the member has refused the call because it knows no leader, or is out of service.

@@ -11,12 +11,11 @@ namespace {
 
 // A member gives only a text.
 Status RefusalOfWatch(const std::string& reason) {
-  const Error error = server::ErrorFromText(reason);
+  const Error error = ErrorFromText(reason);
   if (error == Error::kPermissionDenied || error == Error::kUserEmpty || error == Error::kInvalidAuthToken ||
       error == Error::kAuthOldRevision)
     return {Code::kPermissionDenied, reason};
-  if (error == Error::kTooManyRequests || server::IsMemoryError(reason))
-    return {Code::kResourceExhausted, reason};
+  if (error == Error::kTooManyRequests || IsMemoryError(reason)) return {Code::kResourceExhausted, reason};
   return {Code::kInvalidArgument, reason};
 }
 

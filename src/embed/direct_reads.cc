@@ -7,7 +7,7 @@
 
 #include "base/strings.h"
 #include "client/connection.h"
-#include "server/requests/service_phase.h"
+#include "common/formats/service_phase.h"
 
 namespace kvd::embed {
 namespace {
@@ -27,13 +27,12 @@ std::optional<Result<std::string>> DirectReads::Try(const Request& request) {
   // Half of the time is left for the repetition, which also finds out why a read is late.
   if (!lock || now < rests_until_ || request.limit.deadline < now + 2 * kLongestAttempt) return std::nullopt;
   if (connection_ != nullptr || Connect(kLongestAttempt)) {
-    net::GrpcConnection::Metadata metadata = {{server::kFailsOverKey, "true"}};
+    net::GrpcConnection::Metadata metadata = {{kFailsOverKey, "true"}};
     if (!request.token.empty()) metadata.emplace_back("token", request.token);
     absl::StatusOr<std::string> response =
         connection_->Unary(request.method.name, metadata, *request.message, now + kLongestAttempt - Now());
     if (response.ok()) return *std::move(response);
-    if (Status error = FromAbsl(response.status());
-        !IsTransient(error) && server::IsErrorOfMember(error.message()))
+    if (Status error = FromAbsl(response.status()); !IsTransient(error) && IsErrorOfMember(error.message()))
       return error;
   }
   RestUntil(Now() + kRestOfAttempts);

@@ -185,7 +185,7 @@ class MemberImpl final : public Member {
     const std::lock_guard lock(server_mutex_);
     if (server_ == nullptr) return {Code::kUnavailable, "the member does not run"};
     const std::string_view refusal = server_->RefusalOfRemoval();
-    return refusal.empty() ? Status() : StatusOf(server::ErrorFromText(refusal));
+    return refusal.empty() ? Status() : StatusOf(ErrorFromText(refusal));
   }
 
   // A member in memory never returns, so it should not stay in the list of members.

@@ -1,4 +1,4 @@
-// The errors of the store's operations. server/errors maps each of them to etcd's gRPC code and text.
+// The errors of the store's operations. common/errors maps each of them to etcd's gRPC code and text.
 #pragma once
 
 namespace kvd::storage {
@@ -13,7 +13,7 @@ enum class StoreError {
   kDamaged,          // the same, because the response needs a damaged record
 };
 
-// For logs and tests. Clients see the texts of server/errors.
+// For logs and tests. Clients see the texts of common/errors.
 inline const char* ToString(StoreError e) {
   switch (e) {
     case StoreError::kNone:

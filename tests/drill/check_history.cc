@@ -39,7 +39,7 @@ Op ToOp(const Operation& in) {
   op.member = in.member();
   op.invoked = Nanos(in.invoked_ns());
   if (in.returned_ns() != 0) op.returned = Nanos(in.returned_ns());
-  op.error = in.error().empty() ? server::Error::kOk : server::ErrorFromText(in.error());
+  op.error = in.error().empty() ? Error::kOk : ErrorFromText(in.error());
   switch (in.request_case()) {
     case Operation::kPut:
       op.kind = Op::Kind::kPut;

@@ -4,12 +4,12 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "fuzz_input.h"
 #include "server/http/gateway/go_json.h"
 #include "server/http/gateway/json_request.h"
 #include "server/http/gateway/json_splitter.h"
-#include "server/requests/parse_request.h"
 
 namespace {
 
@@ -20,7 +20,7 @@ template <typename Request>
 void Translate(std::string_view json) {
   const absl::StatusOr<std::string> bytes = server::MessageFromJson(json, *Request::descriptor());
   Request request;
-  Must(bytes.ok() ? server::ParseRequest(*bytes, &request, static_cast<int>(json.size()))
+  Must(bytes.ok() ? ParseRequest(*bytes, &request, static_cast<int>(json.size()))
                   : absl::IsInvalidArgument(bytes.status()));
 }
 

@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "base/utf8.h"
+#include "common/kubernetes/object.h"
 #include "fuzz_input.h"
-#include "server/kubernetes/object.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace k8s = kvd::k8s;

@@ -8,7 +8,7 @@ add_test(NAME man_pages
 
 # What a source of each room is compiled with, so far as includes go.
 set(rooms)
-foreach(room base raft wal storage net)
+foreach(room base raft wal storage net client)
   if(TARGET kvd_${room})
     list(APPEND rooms ${room})
     file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${room}.flags

@@ -33,8 +33,10 @@ for room in "${rooms[@]}"; do
     cat "$work/errors" >&2
     failed=1
   fi
-  for other in base raft wal storage net server; do
-    [[ "$other" != "$room" && "$other" != base ]] || continue
+  others=(raft wal storage net common server)
+  [[ "$room" != client ]] || others=(raft wal server)
+  for other in "${others[@]}"; do
+    [[ "$other" != "$room" ]] || continue
     header=$(header_of "$other")
     [[ -n "$header" ]] || continue
     tried=$((tried + 1))

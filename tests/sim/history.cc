@@ -4,8 +4,6 @@
 
 namespace kvd::sim {
 
-using server::Error;
-
 bool Op::refused() const {
   if (!returned) return false;
   switch (error) {
@@ -59,8 +57,8 @@ std::string Op::Describe() const {
   auto ms = [](base::Nanos t) { return static_cast<double>(t.count()) / 1e6; };
   return absl::StrCat("op ", id, " of client ", client, " on member ", member, " at ", ms(invoked),
                       " ms: ", what,
-                      returned ? absl::StrCat(", at ", ms(*returned), " ms ",
-                                              std::string(server::ErrorText(error)), " revision ", revision)
+                      returned ? absl::StrCat(", at ", ms(*returned), " ms ", std::string(ErrorText(error)),
+                                              " revision ", revision)
                                : std::string(", unanswered"));
 }
 

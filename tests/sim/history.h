@@ -7,8 +7,8 @@
 #include <string>
 
 #include "base/clock.h"
+#include "common/errors/error.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "server/errors/error.h"
 
 namespace kvd::sim {
 
@@ -32,7 +32,7 @@ struct Op {
   base::Nanos invoked{0};
   // When the response arrived. nullopt: never, and it is not known whether the request took effect.
   std::optional<base::Nanos> returned;
-  server::Error error = server::Error::kOk;
+  Error error = Error::kOk;
   int64_t revision = 0;  // in the response header
 
   etcdserverpb::PutRequest put;
@@ -47,7 +47,7 @@ struct Op {
   int64_t ttl_s = 0;  // granted
   int64_t compact = 0;
 
-  bool ok() const { return returned && error == server::Error::kOk; }
+  bool ok() const { return returned && error == Error::kOk; }
   // Whether the error guarantees that the request had no effect.
   bool refused() const;
   std::string Describe() const;

@@ -261,7 +261,7 @@ void CheckLeases(const Ops& ops, const Truth& truth, double max_drift, Verdict& 
     const auto end = truth.ended_leases().find(op.lease);
     const Nanos ended_at = end == truth.ended_leases().end() ? Nanos::max() : end->second;
     const bool lived_throughout = granted_at[op.lease] < op.invoked && *op.returned < ended_at;
-    if (op.ok() ? ended_at < op.invoked : op.error == server::Error::kLeaseNotFound && lived_throughout)
+    if (op.ok() ? ended_at < op.invoked : op.error == Error::kLeaseNotFound && lived_throughout)
       return verdict.Fail("time to live", "an old state: " + op.Describe());
   }
   for (const Op& op : ops) {

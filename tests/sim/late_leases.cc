@@ -75,7 +75,7 @@ void LateLeases::Check(const Ops& ops, const Truth& truth, Verdict& verdict) con
     if (op.kind != Op::Kind::kKeepAlive) continue;
     const base::Nanos took = op.ok() ? *op.returned - op.invoked : swarm_.cluster.node.RequestTimeout();
     const base::Nanos ended =
-        op.returned && op.error == server::Error::kLeaseNotFound ? *op.returned : op.invoked + took;
+        op.returned && op.error == Error::kLeaseNotFound ? *op.returned : op.invoked + took;
     renewed_until[op.lease] = std::max(renewed_until[op.lease], ended);
     if (ended - op.invoked < 4 * kSampleEvery) continue;
     for (size_t i = sample_at(op.invoked); i < sample_at(2 * ended - op.invoked); ++i) is_held_up[i] = true;

@@ -146,8 +146,7 @@ void Nemesis::Replace(size_t member) {
       return AddMember(/*may_be_learner=*/false);
     }
     note_(absl::StrCat("removing member ", member, ", whose disk is lost, on ", *leader));
-    cluster_.node(*leader).members().Remove(cluster_.id(member),
-                                            [](server::Error, std::vector<server::Member>) {});
+    cluster_.node(*leader).members().Remove(cluster_.id(member), [](Error, std::vector<server::Member>) {});
   }
   Later(std::chrono::seconds(1), [this, member] { Replace(member); });
 }
@@ -365,7 +364,7 @@ void Nemesis::Transfer() {
   if (!leader || !cluster_.booted(to)) return;
   KVD_PROBE("fault/leadership transfer");
   note_(absl::StrCat("leadership goes from ", *leader, " to ", to));
-  cluster_.node(*leader).replica().MoveLeader(cluster_.id(to), [](server::Error) {});
+  cluster_.node(*leader).replica().MoveLeader(cluster_.id(to), [](Error) {});
 }
 
 void Nemesis::BadNetwork() {
@@ -408,12 +407,12 @@ void Nemesis::ChangeMember() {
       if (voters < 3 || Now() < next_removal_) return;
       next_removal_ = Now() + 5 * swarm_.election() + std::chrono::seconds(10);
       note_(absl::StrCat("removing a member, on ", on));
-      return node.members().Remove(chosen.id, [](server::Error, std::vector<server::Member>) {});
+      return node.members().Remove(chosen.id, [](Error, std::vector<server::Member>) {});
     default:
       for (const server::Member& member : members) {
         if (!member.is_learner) continue;
         note_(absl::StrCat("promoting a learner, on ", on));
-        return node.members().Promote(member.id, [](server::Error, const std::vector<server::Member>&) {});
+        return node.members().Promote(member.id, [](Error, const std::vector<server::Member>&) {});
       }
   }
 }
@@ -439,8 +438,8 @@ void Nemesis::AddMember(bool may_be_learner) {
     if (!started.ok() && !absl::IsResourceExhausted(started))
       verdict_.Fail("restart", absl::StrCat("joining member ", slot, ": ", std::string(started.ToString())));
   };
-  cluster_.node(on).members().Add(member, [this, boot](server::Error error, std::vector<server::Member>) {
-    if (error == server::Error::kOk) Later(Nanos(1), boot);
+  cluster_.node(on).members().Add(member, [this, boot](Error error, std::vector<server::Member>) {
+    if (error == Error::kOk) Later(Nanos(1), boot);
   });
   // Without an answer the member is started as well, because it may have been added.
   Later(std::chrono::seconds(3), boot);

@@ -111,11 +111,11 @@ void Priorities::MoveLeader() {
   note_(absl::StrCat("an operator moves the leadership from ", *leader, " to ", target));
   const uint64_t term = cluster_.node(*leader).term() + (target == *leader ? 0 : 1);
   auto done = [this, target, term, life = cluster_.life(target), asked = Now()](
-                  server::Error error, std::optional<base::Nanos> hold) {
+                  Error error, std::optional<base::Nanos> hold) {
     Seen& seen = seen_[target];
     // The announcement expires if a paused leader takes long for the transfer.
     const bool in_time = Now() - asked < std::chrono::seconds(3);
-    if (error != server::Error::kOk || !hold || !in_time || seen.life != life || seen.term != term) return;
+    if (error != Error::kOk || !hold || !in_time || seen.life != life || seen.term != term) return;
     seen.not_before = std::max(seen.not_before, asked + AtLeast(*hold));
   };
   cluster_.node(*leader).leadership().Move(cluster_.id(target), std::move(done));

@@ -30,7 +30,7 @@ void ReplicaJoins::Round() {
 }
 
 void ReplicaJoins::Advance(Joiner& joiner, size_t on) {
-  const auto ignore = [](server::Error, const std::vector<server::Member>&) {};
+  const auto ignore = [](Error, const std::vector<server::Member>&) {};
   server::Node& node = cluster_.node(on);
   const std::shared_ptr<const server::ClusterView> view = node.cluster().View();
   const server::Member* known = view->Find(joiner.member.id);

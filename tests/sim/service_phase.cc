@@ -123,8 +123,8 @@ void ServicePhase::Repair() {
 
 // For membership changes: the next attempt follows an error.
 server::MembershipChanges::Callback ServicePhase::Noted() {
-  return [this](server::Error error, const std::vector<Member>&) {
-    if (error != server::Error::kOk) note_(std::string(server::ErrorText(error)));
+  return [this](Error error, const std::vector<Member>&) {
+    if (error != Error::kOk) note_(std::string(ErrorText(error)));
   };
 }
 

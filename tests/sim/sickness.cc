@@ -99,7 +99,7 @@ class SickRun {
   bool passes() const { return sickness_ >= kReadsFail; }
   bool IsSick(size_t i) const { return std::count(sick_.begin(), sick_.end(), i) > 0; }
   bool Serves(size_t i) {
-    return cluster_.alive(i) && cluster_.node(i).service().phase() == server::ServicePhase::kServing;
+    return cluster_.alive(i) && cluster_.node(i).service().phase() == kvd::ServicePhase::kServing;
   }
   base::Nanos Now() { return cluster_.scheduler().clock().Monotonic(); }
   void Expect(bool holds, const char* check, size_t member, const char* what) {
@@ -138,7 +138,7 @@ class SickRun {
     return true;
   }
   bool Succeeds(const std::shared_ptr<SimCluster::Result>& result) {
-    return Await(Seconds(1), [&] { return result->finished; }) && result->outcome.error == server::Error::kOk;
+    return Await(Seconds(1), [&] { return result->finished; }) && result->outcome.error == Error::kOk;
   }
   bool AllServe() {
     return std::all_of(order_.begin(), order_.end(),
@@ -158,7 +158,7 @@ class SickRun {
       const size_t i = random_.Below(cluster_.size());
       if (!Serves(i)) continue;
       writes_.push_back(cluster_.Put(i, base::StrCat("key", writes_.size()), std::string(100, 'v')));
-      cluster_.node(i).leases().Renew({kLease}, [](server::Error, const std::vector<int64_t>&) {});
+      cluster_.node(i).leases().Renew({kLease}, [](Error, const std::vector<int64_t>&) {});
     }
   }
 
@@ -371,8 +371,7 @@ class SickRun {
     for (const size_t i : order_) {
       if (is_wrong() ? OwnerAt(i) == "right" : !is_damage() || !IsSick(i) || repairs_itself_) continue;
       const uint64_t source = sickness_ == kWrongMajority ? cluster_.id(sick_[0]) : 0;
-      Expect(cluster_.node(i).repair().Request(source) == server::Error::kOk, "recovery", i,
-             "refuses a repair");
+      Expect(cluster_.node(i).repair().Request(source) == Error::kOk, "recovery", i, "refuses a repair");
       Recover([&] { return !cluster_.node(i).repair().wanted(); });
     }
     Load(Seconds(3));
@@ -385,7 +384,7 @@ class SickRun {
       Expect(!is_wrong() || Has(i, "owner", "right"), "recovery", i, "has the wrong value");
     }
     for (size_t k = 0; k < writes_.size(); ++k) {
-      if (!writes_[k]->finished || writes_[k]->outcome.error != server::Error::kOk) continue;
+      if (!writes_[k]->finished || writes_[k]->outcome.error != Error::kOk) continue;
       Expect(Has(sick_[0], base::StrCat("key", k), "v"), "recovery", sick_[0], "lacks an acknowledged write");
     }
   }

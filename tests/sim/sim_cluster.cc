@@ -17,7 +17,6 @@
 
 namespace kvd::sim {
 
-using server::Error;
 using server::Member;
 using server::Node;
 

@@ -208,7 +208,7 @@ class SimCluster {
   // The result of a linearizable read.
   struct ReadResult {
     bool finished = false;
-    server::Error error = server::Error::kOk;
+    Error error = Error::kOk;
     bool found = false;
     std::string value;
   };

@@ -29,7 +29,7 @@ std::string TablesOf(server::Node& node) {
   std::sort(leases.begin(), leases.end());
   for (int64_t lease : leases) {
     absl::StrAppend(&out, " lease ", lease, ":");
-    const server::ErrorOr<server::Lessor::Info> info = node.lessor().TimeToLive(lease, /*with_keys=*/true);
+    const ErrorOr<server::Lessor::Info> info = node.lessor().TimeToLive(lease, /*with_keys=*/true);
     for (const std::string& key : info->keys) absl::StrAppend(&out, " ", key);
   }
   for (const server::Alarm& alarm : node.alarms().List(server::AlarmType::kNone)) {

@@ -8,7 +8,6 @@
 namespace kvd::sim {
 
 using base::Nanos;
-using server::Error;
 using server::RequestField;
 using Kind = Op::Kind;
 
@@ -268,7 +267,7 @@ void Workload::SubmitRange(Op& op, std::function<void(Error, const storage::OpRe
     args.count_only = r.count_only();
     storage::OpResult result;
     node.store().Range(args, &result);
-    done(server::ToError(result.error), &result);
+    done(ToError(result.error), &result);
   };
   if (op.kind == Kind::kSerializable) {
     read(Error::kOk);

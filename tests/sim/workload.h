@@ -47,7 +47,7 @@ class Workload {
   void FillTxn(Op& op);
   void FillLease(Op& op);
   void Submit(Op& op, std::function<void()> done);
-  void SubmitRange(Op& op, std::function<void(server::Error, const storage::OpResult*)> done);
+  void SubmitRange(Op& op, std::function<void(Error, const storage::OpResult*)> done);
   std::function<void(server::ApplyOutcome&&)> Apply(Op& op, std::function<void()> done);
   std::string Key() { return "k" + std::to_string(random_.Below(swarm_.keys)); }
   std::string Value(const Op& op, int n);

@@ -18,7 +18,7 @@ add_library(kvd_cli STATIC
   terminal_text.cc)
 target_include_directories(kvd_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_cli
-  PUBLIC kvd_server_archive kvd_server_config kvd_server_kubernetes absl::status absl::statusor absl::strings absl::time absl::span
+  PUBLIC kvd_server_archive kvd_server_config kvd_common_kubernetes absl::status absl::statusor absl::strings absl::time absl::span
   PRIVATE kvd_warnings kvd_base kvd_storage_image absl::str_format)
 kvd_compile_together(kvd_cli std)
 kvd_optimize_less(kvd_cli)

@@ -11,9 +11,9 @@
 #include <string_view>
 #include <vector>
 
+#include "common/kubernetes/tree.h"
 #include "exit.h"
 #include "flag_set.h"
-#include "server/kubernetes/tree.h"
 #include "terminal_text.h"
 
 namespace kvd::ctl {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "server/kubernetes/tree.h"
+#include "common/kubernetes/tree.h"
 
 namespace kvd::ctl {
 

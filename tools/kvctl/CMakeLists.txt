@@ -111,8 +111,8 @@ target_link_libraries(kvctl_lib PRIVATE kvd_server_disk kvd_server_recovery kvd_
 target_include_directories(kvctl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(kvctl_lib PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvctl_lib
-  PUBLIC kvd_client kvd_cli kvd_server_health kvd_server_kubernetes kvd_proto absl::status absl::statusor absl::strings absl::time absl::synchronization
-  PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_errors kvd_server_membership
+  PUBLIC kvd_client kvd_cli kvd_common_health kvd_common_kubernetes kvd_proto absl::status absl::statusor absl::strings absl::time absl::synchronization
+  PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_common_errors kvd_server_membership
           kvd_storage_image absl::str_format Threads::Threads)
 kvd_compile_together(kvctl_lib proto)
 kvd_optimize_less(kvctl_lib)

@@ -313,7 +313,7 @@ std::string ConnectionError(const Status& status) {
 
 std::string ErrorText(const Status& status) {
   const std::string& text = status.message();
-  if (server::IsErrorOfMember(text)) return text;
+  if (IsErrorOfMember(text)) return text;
   if (status.code() == Code::kDeadlineExceeded)
     return text.starts_with(kDeadlineExceeded) ? text : std::string(kDeadlineExceeded);
   return base::StrCat("rpc error: code = ", net::CodeName(static_cast<net::StatusCode>(status.code())),

@@ -26,7 +26,6 @@ namespace kvd::ctl {
 
 using embed::ErrorOf;
 using embed::SaysNoLeader;
-using server::Error;
 
 // After kUnavailable a read goes to the next endpoint. A write does so only if it has certainly had no effect.
 enum class Retry { kRead, kWrite };

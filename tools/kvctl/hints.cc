@@ -44,7 +44,7 @@ std::string WhyTimedOut(Client& client, std::string_view error) {
   if (error.find(ErrorText(last)) == std::string_view::npos)
     return "";  // the command has failed for another cause
   if (ErrorOf(last) == Error::kNoLeader) return kNoLeader;
-  if (last.code() != Code::kDeadlineExceeded && !server::IsTimeout(ErrorOf(last))) return "";
+  if (last.code() != Code::kDeadlineExceeded && !IsTimeout(ErrorOf(last))) return "";
   const Result<uint64_t> leader = client.AskForLeader(absl::Seconds(1));
   if (leader.status().message() == embed::kUnreachable)
     return "No member can be reached: " + client.WhyUnreachable();

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "base/json.h"
+#include "common/formats/parse_request.h"
 #include "membershippb/membership.pb.h"
 #include "server/requests/log_entry.h"
-#include "server/requests/parse_request.h"
 
 namespace kvd::utl {
 namespace {
@@ -73,7 +73,7 @@ server::Version OldestEtcdFor(const storage::Store& store, const std::vector<wal
     if (entry.index <= applied) continue;
     const server::LogRequest logged = RequestIn(entry);
     membershippb::ClusterVersionSetRequest set;
-    if (logged.field == RequestField::kClusterVersionSet && server::ParseRequest(logged.request, &set))
+    if (logged.field == RequestField::kClusterVersionSet && ParseRequest(logged.request, &set))
       version = set.ver();
   }
   return server::StorageVersion(server::ParseVersion(version).value_or(server::kMinClusterVersion));
@@ -88,7 +88,7 @@ std::vector<wal::Entry> LimitVersion(std::vector<wal::Entry> entries, const serv
   for (wal::Entry& entry : entries) {
     const server::LogRequest logged = RequestIn(entry);
     const auto limit_request = [&](auto request) {
-      if (!server::ParseRequest(logged.request, &request) || !IsAbove(request.ver(), limit)) return;
+      if (!ParseRequest(logged.request, &request) || !IsAbove(request.ver(), limit)) return;
       request.set_ver(limit.ToString());
       entry.data = base::SharedBytes(
           server::EncodeLogEntry(logged.id, logged.field, request.SerializeAsString(), logged.caller));

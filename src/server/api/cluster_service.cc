@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/formats/member_roles.h"
 #include "server/api/call_helpers.h"
-#include "server/api/member_roles.h"
 #include "server/config/url.h"
 
 namespace kvd::server {

@@ -20,10 +20,10 @@
 #include "base/clock.h"
 #include "base/key_interval.h"
 #include "base/mutex.h"
+#include "common/errors/error.h"
 #include "server/auth/caller.h"
 #include "server/auth/permission_table.h"
 #include "server/auth/simple_tokens.h"
-#include "server/errors/error.h"
 
 namespace kvd::server {
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 
 namespace kvd::server {
 

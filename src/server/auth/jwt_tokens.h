@@ -22,9 +22,9 @@
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/mutex.h"
+#include "common/errors/error.h"
 #include "server/auth/caller.h"
 #include "server/auth/jwt_key.h"
-#include "server/errors/error.h"
 
 namespace kvd::base {
 class FileSystem;

@@ -20,6 +20,6 @@ kvd_part(server bootstrap
     srv_cluster.cc
     url_matcher.cc
   DEPS kvd_server_config kvd_server_membership kvd_net_dns kvd_net_tls absl::status absl::statusor
-  PRIVATE_DEPS kvd_base kvd_net kvd_net_client kvd_net_startup kvd_proto kvd_server_errors absl::strings
+  PRIVATE_DEPS kvd_base kvd_net kvd_net_client kvd_net_startup kvd_proto kvd_common_errors absl::strings
     Boost::headers)
 kvd_optimize_less(kvd_server_bootstrap)

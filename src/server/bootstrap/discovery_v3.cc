@@ -4,12 +4,12 @@
 
 #include "absl/strings/match.h"
 #include "base/strings.h"
+#include "common/errors/error.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "net/startup/blocking_loop.h"
 #include "net/startup/grpc_connection.h"
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/member_network.h"
-#include "server/errors/error.h"
 
 namespace kvd::server {
 namespace {

@@ -7,6 +7,7 @@
 #include "base/file_system.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "common/errors/error.h"
 #include "kvdpb/care.pb.h"
 #include "kvdpb/peers.pb.h"
 #include "net/dns/host_lookup.h"
@@ -18,7 +19,6 @@
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/sd_notify.h"
-#include "server/errors/error.h"
 #include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
 

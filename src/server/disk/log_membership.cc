@@ -7,13 +7,13 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "membershippb/membership.pb.h"
 #include "raft/conf_change.h"
 #include "raft/membership.h"
 #include "server/membership/cluster.h"
 #include "server/requests/log_entry.h"
-#include "server/requests/parse_request.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -7,10 +7,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
 #include "base/json.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "raft/conf_change.h"
 #include "server/requests/log_entry.h"
-#include "server/requests/parse_request.h"
 
 namespace kvd::server {
 namespace {

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "common/errors/error.h"
 #include "server/auth/auth_store.h"
-#include "server/errors/error.h"
 #include "server/membership/cluster.h"
 
 namespace kvd::server {

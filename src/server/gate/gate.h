@@ -22,9 +22,10 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/clock.h"
+#include "common/errors/error.h"
+#include "common/formats/service_phase.h"
 #include "server/auth/auth_store.h"
 #include "server/auth/jwt_tokens.h"
-#include "server/errors/error.h"
 #include "server/gate/client_versions.h"
 #include "server/gate/cluster_gate.h"
 #include "server/gate/compaction_limit.h"
@@ -35,7 +36,6 @@
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_view.h"
 #include "server/requests/requester.h"
-#include "server/requests/service_phase.h"
 
 namespace kvd::base {
 class Executor;

@@ -13,8 +13,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "base/metrics.h"
+#include "common/errors/error.h"
 #include "server/auth/auth_store.h"
-#include "server/errors/error.h"
 #include "server/watch/watch_stream.h"
 #include "storage/requests.h"
 #include "storage/writing/txn_args.h"

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "common/errors/error.h"
 #include "server/auth/auth_store.h"
-#include "server/errors/error.h"
 #include "server/lease/lessor.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/requester.h"

@@ -11,9 +11,9 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/executor.h"
+#include "common/errors/error.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/auth/auth_store.h"
-#include "server/errors/error.h"
 #include "server/requests/request_view.h"
 #include "server/requests/requester.h"
 #include "server/watch/watch_stream.h"

@@ -34,4 +34,4 @@ kvd_part(server http
     ${CMAKE_CURRENT_BINARY_DIR}/ui_files.cc
   DEPS kvd_base kvd_server_gate kvd_net absl::flat_hash_map absl::statusor
   PRIVATE_DEPS kvd_net_peer kvd_proto kvd_server_membership kvd_storage absl::algorithm_container absl::strings absl::str_format
-    kvd_server_kubernetes absl::time Boost::headers)
+    kvd_common_kubernetes absl::time Boost::headers)

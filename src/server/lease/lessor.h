@@ -33,7 +33,7 @@
 #include "base/clock.h"
 #include "base/key_interval.h"
 #include "base/metrics.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/lease/lease_entry.h"
 #include "server/lease/lease_record.h"
 

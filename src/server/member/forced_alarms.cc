@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/config/start_checks.h"
 #include "server/disk/log_membership.h"
@@ -12,7 +13,6 @@
 #include "server/replica/alarms.h"
 #include "server/replica/fence.h"
 #include "server/requests/log_entry.h"
-#include "server/requests/parse_request.h"
 
 namespace kvd::server {
 namespace {

@@ -12,7 +12,7 @@ kvd_part(server membership
     second_voter.cc
     v2_store.cc
     version.cc
-  DEPS kvd_server_errors absl::status absl::statusor absl::strings absl::span absl::synchronization
+  DEPS kvd_common_errors kvd_common_formats absl::status absl::statusor absl::strings absl::span absl::synchronization
   PRIVATE_DEPS kvd_base OpenSSL::Crypto)
 set_source_files_properties(version.cc PROPERTIES COMPILE_DEFINITIONS "KVD_VERSION=\"${PROJECT_VERSION}\"")
 kvd_optimize_less(kvd_server_membership)

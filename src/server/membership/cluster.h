@@ -20,7 +20,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "base/mutex.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/membership/member.h"
 #include "server/membership/version.h"
 

@@ -11,22 +11,10 @@
 #include <string>
 #include <string_view>
 
+#include "common/formats/history_id.h"
 #include "server/membership/reserved_ids.h"
 
 namespace kvd::server {
-
-// A history's ID has a generation in its upper half. The generation is 1 after a founding, and rises with each
-// restore and each --force-new-cluster. The lower half has the bit kNamedLate and 31 random bits. 0 is no ID.
-//
-// kNamedLate: members served before the history had its ID, because they were of etcd or of an earlier kvd.
-inline constexpr uint64_t kNamedLate = uint64_t{1} << 31;
-inline constexpr uint32_t kLastGeneration = 0xffffff;
-constexpr uint64_t MakeHistoryId(uint32_t generation, bool named_late, uint64_t random) {
-  return (uint64_t{generation} << 32) | (named_late ? kNamedLate : 0) | (random & (kNamedLate - 1));
-}
-constexpr uint32_t GenerationOf(uint64_t history) {
-  return static_cast<uint32_t>(history >> 32);
-}
 
 // The ID is stored in the replicated state as a lease, which members of every version keep. The lease's ID is
 // "kvd-h" and the generation, so only the first grant of a generation succeeds. Its TTL, at least 31 years,

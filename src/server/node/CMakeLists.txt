@@ -51,6 +51,6 @@ kvd_part(server node
     v2_guard.cc
     voter_reports.cc
     own_view.cc
-  DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_server_health kvd_server_lease kvd_server_membership kvd_server_recovery kvd_server_replica
+  DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_common_health kvd_server_lease kvd_server_membership kvd_server_recovery kvd_server_replica
     kvd_server_requests kvd_server_watch absl::synchronization absl::function_ref
   PRIVATE_DEPS kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)

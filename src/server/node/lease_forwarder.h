@@ -14,7 +14,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/executor.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/node/lease_wire.h"
 #include "server/node/peers/call_queue.h"
 #include "server/node/peers/cluster_access.h"

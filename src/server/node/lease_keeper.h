@@ -19,7 +19,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/thread_role.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/lease/lessor.h"
 #include "server/node/lease_forwarder.h"
 #include "server/node/peers/cluster_access.h"

@@ -7,8 +7,8 @@
 #include <map>
 #include <optional>
 
+#include "common/health/verdict.h"
 #include "kvdpb/care.pb.h"
-#include "server/health/verdict.h"
 #include "server/node/peers/peer_network.h"
 
 namespace kvd::server {

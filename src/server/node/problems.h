@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "server/health/condition.h"
-#include "server/health/verdict.h"
+#include "common/health/condition.h"
+#include "common/health/verdict.h"
 #include "server/node/peers/peer_network.h"
 #include "server/node/voter_reports.h"
 

@@ -5,8 +5,8 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "common/health/condition.h"
 #include "kvdpb/care.pb.h"
-#include "server/health/condition.h"
 #include "server/membership/version.h"
 #include "server/node/cluster/silent_peers.h"
 #include "server/node/disk_watch.h"

@@ -21,20 +21,20 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/mutex.h"
+#include "common/formats/service_phase.h"
 #include "server/node/peers/peer_network.h"
 #include "server/node/voter_reports.h"
-#include "server/requests/service_phase.h"
 
 namespace kvdpb {
 class Report;
 }
 
-namespace kvd::server {
-
-namespace health {
+namespace kvd::health {
 struct Condition;
 struct OwnFacts;
-}  // namespace health
+}  // namespace kvd::health
+
+namespace kvd::server {
 
 class Node;
 class V2Guard;

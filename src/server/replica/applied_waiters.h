@@ -14,7 +14,7 @@
 #include "absl/functional/any_invocable.h"
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 
 namespace kvd::server {
 

@@ -12,6 +12,7 @@
 #include "base/mutant.h"
 #include "base/sites.h"
 #include "base/strings.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "etcdserverpb/rpc.pb.h"
@@ -28,7 +29,6 @@
 #include "server/requests/canonical_request.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/log_entry.h"
-#include "server/requests/parse_request.h"
 #include "storage/meta.h"
 #include "storage/store.h"
 

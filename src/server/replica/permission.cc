@@ -5,10 +5,10 @@
 #include "absl/container/flat_hash_set.h"
 #include "authpb/log.pb.h"
 #include "base/key_interval.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "server/lease/lessor.h"
 #include "server/requests/kv_requests.h"
-#include "server/requests/parse_request.h"
 
 namespace kvd::server {
 namespace {

@@ -7,8 +7,8 @@
 
 #include <cstdint>
 
+#include "common/errors/error.h"
 #include "server/auth/auth_store.h"
-#include "server/errors/error.h"
 #include "server/requests/request_view.h"
 
 namespace kvd::server {

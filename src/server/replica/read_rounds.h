@@ -13,8 +13,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/clock.h"
+#include "common/errors/error.h"
 #include "raft/types.h"
-#include "server/errors/error.h"
 
 namespace kvd::server {
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "membershippb/membership.pb.h"
 #include "raft/conf_change.h"
@@ -13,7 +14,6 @@
 #include "server/membership/member.h"
 #include "server/membership/version_rules.h"
 #include "server/requests/log_entry.h"
-#include "server/requests/parse_request.h"
 
 namespace kvd::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/functional/any_invocable.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "storage/requests.h"
 
 namespace kvd::server {

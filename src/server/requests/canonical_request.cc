@@ -1,7 +1,7 @@
 #include "server/requests/canonical_request.h"
 
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/raft_internal.pb.h"
-#include "server/requests/parse_request.h"
 
 namespace kvd::server {
 namespace {

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "storage/writing/txn_args.h"
 
 namespace kvd::server {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "base/check.h"
+#include "common/formats/parse_request.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/requests/kv_requests.h"
-#include "server/requests/parse_request.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {

@@ -14,6 +14,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/formats/parse_request.h"
 #include "storage/writing/txn_args.h"
 
 namespace etcdserverpb {
@@ -22,9 +23,6 @@ class TxnRequest;
 
 namespace kvd::server {
 
-// The most levels of nested transactions, the outermost included. Members refuse a deeper one, so that recursive
-// functions do not exhaust the stack.
-inline constexpr int64_t kMaxTxnDepth = 400;
 // So many comparisons and operations are decoded in about a millisecond.
 inline constexpr int64_t kMostOpsAtOnce = 10'000;
 

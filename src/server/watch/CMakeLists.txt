@@ -9,4 +9,4 @@ kvd_part(server watch
     watch_wire.cc
     watcher_index.cc
   DEPS kvd_base absl::status
-  PRIVATE_DEPS kvd_server_errors kvd_storage kvd_proto absl::flat_hash_set absl::function_ref absl::hash)
+  PRIVATE_DEPS kvd_common_errors kvd_storage kvd_proto absl::flat_hash_set absl::function_ref absl::hash)

@@ -32,7 +32,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/random.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/watch/watch_hub.h"
 #include "server/watch/watch_wire.h"
 #include "server/watch/watcher.h"

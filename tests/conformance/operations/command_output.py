@@ -77,7 +77,7 @@ class Tool:
 
 
 def check_codes_are_documented():
-    files = [*ROOT.glob("tools/kvctl/status/*.cc"), *ROOT.glob("src/server/member/*.cc"), *ROOT.glob("src/server/health/*.cc"),
+    files = [*ROOT.glob("tools/kvctl/status/*.cc"), *ROOT.glob("src/server/member/*.cc"), *ROOT.glob("src/common/health/*.cc"),
              ROOT / "src/server/node/problems.cc"]
     source = "".join(file.read_text() for file in files)
     listed = set(re.findall(r"`(\w+)`(?=.* \| )", MANUAL.split("### Problem codes")[1].split("##")[0]))

@@ -112,11 +112,10 @@ Machine* Caretaker::Contact() {
 
 bool Caretaker::Ask(Machine& contact, const Change& change) {
   if (!fleet_.Serves(contact)) return false;
-  auto result = std::make_shared<std::optional<server::Error>>();
-  change(contact.node()->members(),
-         [result](server::Error error, const std::vector<Member>&) { *result = error; });
+  auto result = std::make_shared<std::optional<Error>>();
+  change(contact.node()->members(), [result](Error error, const std::vector<Member>&) { *result = error; });
   world_.RunUntil([&] { return result->has_value(); }, kCallLimit);
-  return *result == server::Error::kOk;
+  return *result == Error::kOk;
 }
 
 bool Caretaker::Succeeds(const Clients::Request& request) {

@@ -58,8 +58,8 @@ Clients::Request Clients::Put(Machine& machine) {
   server::AppendBytesField(request, 2, "v");
   auto progress = std::make_shared<Progress>(Progress::kWaiting);
   auto done = [this, &machine, write, progress, history = machine.history()](server::ApplyOutcome&& outcome) {
-    *progress = outcome.error == server::Error::kOk && machine.node() != nullptr ? Progress::kDone
-                                                                                 : Progress::kFailed;
+    *progress =
+        outcome.error == Error::kOk && machine.node() != nullptr ? Progress::kDone : Progress::kFailed;
     if (*progress == Progress::kFailed) return;
     fleet_.world().Note(
         absl::StrCat(machine.name(), " acknowledges write ", write, " at revision ", outcome.revision));
@@ -76,9 +76,8 @@ Clients::Request Clients::LinearizableRead(Machine& machine) {
   auto progress = std::make_shared<Progress>(Progress::kWaiting);
   const uint64_t history = machine.history();
   machine.node()->replica().LinearizableRead(
-      [this, &machine, history, progress, promised = fleet_.ledger().Promised(history)](server::Error error) {
-        *progress =
-            error == server::Error::kOk && machine.node() != nullptr ? Progress::kDone : Progress::kFailed;
+      [this, &machine, history, progress, promised = fleet_.ledger().Promised(history)](Error error) {
+        *progress = error == Error::kOk && machine.node() != nullptr ? Progress::kDone : Progress::kFailed;
         if (*progress == Progress::kDone) Show(machine, history, 0, promised);
       });
   return progress;

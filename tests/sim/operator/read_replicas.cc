@@ -85,7 +85,7 @@ void ReadReplicas::Disturb() {
       world_.Note(absl::StrCat(replica.name(), " is removed"));
       replica.care = {.suspect = true, .to_recover = true};
       if (server::Node* node = replica.serving()) {
-        node->members().Remove(node->member_id(), [](server::Error, const std::vector<server::Member>&) {});
+        node->members().Remove(node->member_id(), [](Error, const std::vector<server::Member>&) {});
       }
       return;
     default:
@@ -119,7 +119,7 @@ void ReadReplicas::SetEntry(const Machine& replica, bool present) {
           right += (entry != nullptr) == present ? 1 : 0;
           if ((entry != nullptr) == present || world_.Now() < next_try) continue;
           next_try = world_.Now() + std::chrono::seconds(2);
-          const auto ignore = [](server::Error, const std::vector<server::Member>&) {};
+          const auto ignore = [](Error, const std::vector<server::Member>&) {};
           if (entry != nullptr) {
             node->members().Remove(entry->id, ignore);
             continue;

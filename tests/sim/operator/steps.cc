@@ -415,8 +415,7 @@ void Steps::Differ() {
     return world_.verdict().Fail("difference", absl::StrCat(machine.name(), " goes on with other data"));
   }
   const auto is_repaired = [&] { return machine.node() != nullptr && !machine.node()->repair().wanted(); };
-  if (machine.node()->repair().Request(0) != server::Error::kOk ||
-      !world_.RunUntil(is_repaired, seconds(30))) {
+  if (machine.node()->repair().Request(0) != Error::kOk || !world_.RunUntil(is_repaired, seconds(30))) {
     return world_.verdict().Fail("difference", absl::StrCat(machine.name(), " is not repaired"));
   }
   machine.care = {};

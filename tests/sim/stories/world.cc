@@ -91,7 +91,7 @@ uint64_t IdOfClusterFoundedAt(int machine) {
 }
 
 Data EmptyData(uint8_t number, uint64_t cluster_id, MachineSet voters) {
-  return {.history = server::MakeHistoryId(1, /*named_late=*/false, number),
+  return {.history = MakeHistoryId(1, /*named_late=*/false, number),
           .cluster_id = cluster_id,
           .revision = 1,
           .succession = Shared(Succession()),
@@ -466,8 +466,8 @@ void World::TakeOver(int machine, int advertises) {
   histories_[data.number].knew = data.knows;
   data.recorded = data.knows | 1U << data.number;
   data.past |= 1U << data.number;
-  data.history = server::MakeHistoryId(server::GenerationOf(server::HighestHistory(past)) + 1,
-                                       /*named_late=*/false, data.number * kShuffle);
+  data.history = MakeHistoryId(GenerationOf(server::HighestHistory(past)) + 1,
+                               /*named_late=*/false, data.number * kShuffle);
   if (!data.record->is_forced())
     data.revision = server::RevisionAfter(std::max(past.revision, data.revision), Now()).value();
   data.succession =
@@ -543,8 +543,7 @@ bool World::ForceCopy(int machine) {
   data.knows = data.recorded;
   data.line |= 1U << data.number;
   data.number = AddHistory(machine, Origin::kCopy);
-  data.history = server::MakeHistoryId(server::GenerationOf(data.history) + 1, /*named_late=*/false,
-                                       data.number * kShuffle);
+  data.history = MakeHistoryId(GenerationOf(data.history) + 1, /*named_late=*/false, data.number * kShuffle);
   data.voters = static_cast<uint8_t>(1U << machine);
   data.waiting = 0;
   data.own |= data.voters;

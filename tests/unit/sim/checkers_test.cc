@@ -165,7 +165,7 @@ TEST_F(Checkers, AWriteAppliedTwice_IsFound) {
 }
 
 TEST_F(Checkers, ARefusedWriteThatIsThere_IsFound) {
-  Put("a", 1, 2, 3).error = server::Error::kTooManyRequests;
+  Put("a", 1, 2, 3).error = Error::kTooManyRequests;
   EXPECT_EQ(Judge(), "causes");
 }
 

@@ -82,9 +82,9 @@ class WatchWords {
 
 // Why a watcher was cancelled.
 std::string CancelReason(const WatchResponse& response) {
-  if (response.compact_revision() != 0) return std::string(server::ErrorText(Error::kCompacted));
+  if (response.compact_revision() != 0) return std::string(ErrorText(Error::kCompacted));
   if (!response.cancel_reason().empty()) return response.cancel_reason();
-  return std::string(server::ErrorText(Error::kFutureRevision));
+  return std::string(ErrorText(Error::kFutureRevision));
 }
 
 // Runs a command for one event, which it gets in environment variables. False if the command fails.

@@ -5,7 +5,7 @@
 
 #include "absl/time/time.h"
 #include "base/protobuf_wire.h"
-#include "server/kubernetes/encodings.h"
+#include "common/kubernetes/encodings.h"
 
 namespace kvd::k8s {
 namespace {

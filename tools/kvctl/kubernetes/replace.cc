@@ -4,7 +4,7 @@
 
 #include "absl/strings/numbers.h"
 #include "base/protobuf_wire.h"
-#include "server/kubernetes/encodings.h"
+#include "common/kubernetes/encodings.h"
 
 namespace kvd::k8s {
 namespace {

@@ -7,10 +7,10 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "client.h"
+#include "common/kubernetes/object.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/usage.pb.h"
 #include "net/tls/tls_context.h"
-#include "server/kubernetes/object.h"
 
 namespace kvd::k8s {
 namespace {

@@ -7,11 +7,11 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
+#include "common/formats/member_word.h"
 #include "go_format.h"
 #include "members/member_changes.h"
 #include "members/member_history.h"
 #include "server/config/kubeadm.h"
-#include "server/membership/member_word.h"
 #include "status/cluster_facts.h"
 #include "table.h"
 
@@ -101,7 +101,7 @@ class FailoverCommand final : public Command {
                              " is unknown, and it may have the newest writes: ", member.endpoint,
                              member.status ? " leads to another member" : " gives no status: " + member.error,
                              ". Nothing has changed. Correct that, or go on without its data with --give-up=",
-                             server::MemberWord(member.name, member.id)));
+                             MemberWord(member.name, member.id)));
   }
 
   Exit Survey(Session& session) {

@@ -2,14 +2,14 @@
 
 #include <google/protobuf/unknown_field_set.h>
 
-#include "server/api/status_history.h"
+#include "common/formats/status_history.h"
 
 namespace kvd::ctl {
 
 etcdserverpb::StatusRequest StatusRequestWithHistory() {
   etcdserverpb::StatusRequest request;
-  etcdserverpb::StatusRequest::GetReflection()->MutableUnknownFields(&request)->AddVarint(
-      server::kStatusHistoryField, 1);
+  etcdserverpb::StatusRequest::GetReflection()->MutableUnknownFields(&request)->AddVarint(kStatusHistoryField,
+                                                                                          1);
   return request;
 }
 
@@ -18,8 +18,7 @@ uint64_t HistoryIn(const etcdserverpb::StatusResponse& response) {
       etcdserverpb::StatusResponse::GetReflection()->GetUnknownFields(response);
   for (int i = 0; i < fields.field_count(); ++i) {
     const google::protobuf::UnknownField& field = fields.field(i);
-    if (field.number() == server::kStatusHistoryField &&
-        field.type() == google::protobuf::UnknownField::TYPE_VARINT)
+    if (field.number() == kStatusHistoryField && field.type() == google::protobuf::UnknownField::TYPE_VARINT)
       return field.varint();
   }
   return 0;

@@ -1,4 +1,4 @@
-// Asks a member for its history ID, within etcd's Status call (server/api/status_history.h).
+// Asks a member for its history ID, within etcd's Status call (common/formats/status_history.h).
 //
 // Thread-safety: pure functions.
 #pragma once

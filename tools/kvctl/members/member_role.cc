@@ -4,19 +4,19 @@
 
 #include <algorithm>
 
-#include "server/api/member_roles.h"
+#include "common/formats/member_roles.h"
 
 namespace kvd::ctl {
 namespace {
 
 void SetRoleField(google::protobuf::Message* message) {
-  message->GetReflection()->MutableUnknownFields(message)->AddVarint(server::kReadReplicaField, 1);
+  message->GetReflection()->MutableUnknownFields(message)->AddVarint(kReadReplicaField, 1);
 }
 
 bool HasRoleField(const google::protobuf::Message& message) {
   const google::protobuf::UnknownFieldSet& fields = message.GetReflection()->GetUnknownFields(message);
   for (int i = 0; i < fields.field_count(); ++i) {
-    if (fields.field(i).number() == server::kReadReplicaField) return true;
+    if (fields.field(i).number() == kReadReplicaField) return true;
   }
   return false;
 }

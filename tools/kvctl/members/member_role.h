@@ -1,4 +1,4 @@
-// Which members are read replicas, in the field that kvd adds to etcd's messages (server/api/member_roles.h).
+// Which members are read replicas, in the field that kvd adds to etcd's messages (common/formats/member_roles.h).
 //
 // Thread-safety: functions of their arguments.
 #pragma once

@@ -10,11 +10,11 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
+#include "common/formats/service_phase.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "kvdpb/care.pb.h"
 #include "members/member_names.h"
-#include "server/requests/service_phase.h"
 #include "status/cluster_facts.h"
 
 namespace kvd::ctl {
@@ -36,8 +36,8 @@ struct StoredKeys {
     request.set_revision(revision);
     request.set_serializable(true);
     etcdserverpb::RangeResponse response;
-    const Status read = session.client().CallEndpoint(member->endpoint, request, &response, std::nullopt,
-                                                      server::kAsStoredKey);
+    const Status read =
+        session.client().CallEndpoint(member->endpoint, request, &response, std::nullopt, kAsStoredKey);
     if (!read.ok())
       return Fail(kExitError,
                   base::StrCat("cannot read the keys of ", NameOf(*member), ": ", ErrorText(read)));

@@ -38,7 +38,7 @@ ServerProgram AskProgram(Client& client, const std::string& url) {
   grpc::health::v1::HealthCheckResponse response;
   const Status status = client.CallEndpoint(url, request, &response, absl::Seconds(5));
   if (status.ok()) return ServerProgram::kKvd;
-  const bool answered = status.code() != Code::kUnavailable || server::IsErrorOfMember(status.message());
+  const bool answered = status.code() != Code::kUnavailable || IsErrorOfMember(status.message());
   return answered && status.code() != Code::kDeadlineExceeded ? ServerProgram::kEtcd
                                                               : ServerProgram::kUnknown;
 }

@@ -1,7 +1,7 @@
 // kvctl also prints its own YAML and JSON from the tree of the decoder of Kubernetes' objects.
 #pragma once
 
-#include "server/kubernetes/tree.h"
+#include "common/kubernetes/tree.h"
 
 namespace kvd::ctl {
 using k8s::Node, k8s::Printable, k8s::TextLine;

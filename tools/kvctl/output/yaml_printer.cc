@@ -1,10 +1,10 @@
 // The format yaml, in which Kubernetes objects are readable.
 #include <utility>
 
+#include "common/kubernetes/object.h"
 #include "go_format.h"
 #include "output/printer_formats.h"
 #include "output/tree.h"
-#include "server/kubernetes/object.h"
 
 namespace kvd::ctl {
 namespace {

@@ -1,4 +1,4 @@
-// Asks the members of a cluster for what server/health/verdict.h judges.
+// Asks the members of a cluster for what common/health/verdict.h judges.
 //
 // Thread-compatible.
 #pragma once

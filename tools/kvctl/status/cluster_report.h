@@ -1,4 +1,4 @@
-// Prints the verdict on a cluster (server/health/verdict.h).
+// Prints the verdict on a cluster (common/health/verdict.h).
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -6,16 +6,16 @@
 #include <ostream>
 #include <vector>
 
+#include "common/health/verdict.h"
 #include "output/tree.h"
-#include "server/health/verdict.h"
 
 namespace kvd::ctl {
 
-using server::health::ClusterFacts;
-using server::health::ClusterReport;
-using server::health::Judge;
-using server::health::MemberFacts;
-using server::health::NameOf;
+using health::ClusterFacts;
+using health::ClusterReport;
+using health::Judge;
+using health::MemberFacts;
+using health::NameOf;
 
 const char* RoleForScripts(const MemberFacts& member);
 

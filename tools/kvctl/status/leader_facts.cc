@@ -10,9 +10,9 @@
 #include "absl/strings/str_join.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
+#include "common/formats/leader_fields.h"
+#include "common/formats/status_history.h"
 #include "go_format.h"
-#include "server/api/leader_fields.h"
-#include "server/api/status_history.h"
 
 namespace kvd::ctl {
 namespace {
@@ -29,12 +29,12 @@ std::optional<uint64_t> LeaderNumber(std::string_view message, uint32_t field) {
 etcdserverpb::MoveLeaderRequest MoveLeaderRequestWithHold() {
   etcdserverpb::MoveLeaderRequest request;
   etcdserverpb::MoveLeaderRequest::GetReflection()->MutableUnknownFields(&request)->AddVarint(
-      server::kStatusHistoryField, 1);
+      kStatusHistoryField, 1);
   return request;
 }
 
 std::optional<absl::Duration> TakeHold(etcdserverpb::MoveLeaderResponse* response) {
-  const std::optional<uint64_t> hold = LeaderNumber(response->SerializeAsString(), server::kLeaderHoldField);
+  const std::optional<uint64_t> hold = LeaderNumber(response->SerializeAsString(), kLeaderHoldField);
   if (!hold) return std::nullopt;
   response->DiscardUnknownFields();
   return absl::Milliseconds(*hold);
@@ -42,7 +42,7 @@ std::optional<absl::Duration> TakeHold(etcdserverpb::MoveLeaderResponse* respons
 
 std::optional<uint64_t> LeaderPriorityOf(const MemberFacts& member) {
   if (!member.status) return std::nullopt;
-  return LeaderNumber(member.status->SerializeAsString(), server::kLeaderPriorityField);
+  return LeaderNumber(member.status->SerializeAsString(), kLeaderPriorityField);
 }
 
 std::string DescribePriorities(const ClusterFacts& facts) {
@@ -54,12 +54,11 @@ std::string DescribePriorities(const ClusterFacts& facts) {
     if (const std::optional<uint64_t> priority = LeaderPriorityOf(member)) {
       priorities.push_back(absl::StrCat(Printable(NameOf(member)), "=", *priority));
     }
-    if (const std::string_view problem = base::BytesOf(status, server::kLeaderProblemField);
-        !problem.empty()) {
+    if (const std::string_view problem = base::BytesOf(status, kLeaderProblemField); !problem.empty()) {
       base::StrAppend(&notes, "  Member ", Printable(NameOf(member)), " is not fit to lead: ", problem,
                       ".\n");
     }
-    if (const std::optional<uint64_t> hold = LeaderNumber(status, server::kLeaderHoldField)) {
+    if (const std::optional<uint64_t> hold = LeaderNumber(status, kLeaderHoldField)) {
       absl::StrAppend(&notes, "  After move-leader, priorities do not move the leadership for another ",
                       GoDuration(absl::Ceil(absl::Milliseconds(*hold), absl::Seconds(1))), ".\n");
     }

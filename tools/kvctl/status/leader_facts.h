@@ -1,4 +1,4 @@
-// Reads what members say about the preferred leader (server/api/leader_fields.h). Members of etcd say nothing.
+// Reads what members say about the preferred leader (common/formats/leader_fields.h). Members of etcd say nothing.
 //
 // Thread-safety: pure functions.
 #pragma once

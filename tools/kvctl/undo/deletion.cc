@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "base/strings.h"
+#include "common/kubernetes/object.h"
 #include "kubernetes/keys.h"
 #include "output/tree.h"
-#include "server/kubernetes/object.h"
 #include "undo/deletion_series.h"
 
 namespace kvd::ctl::undo {

@@ -2,7 +2,7 @@
 
 #include "base/shell_word.h"
 #include "base/strings.h"
-#include "server/kubernetes/object.h"
+#include "common/kubernetes/object.h"
 #include "undo/object_rules.h"
 
 namespace kvd::ctl::undo {

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "base/strings.h"
+#include "common/kubernetes/encodings.h"
 #include "output/tree.h"
-#include "server/kubernetes/encodings.h"
 #include "undo/object_rules.h"
 
 namespace kvd::ctl::undo {

@@ -3,8 +3,8 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "client.h"
+#include "common/kubernetes/encodings.h"
 #include "kubernetes/keys.h"
-#include "server/kubernetes/encodings.h"
 
 namespace kvd::ctl::undo {
 namespace {

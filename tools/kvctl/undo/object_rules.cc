@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/strings.h"
-#include "server/kubernetes/encodings.h"
+#include "common/kubernetes/encodings.h"
 
 namespace kvd::ctl::undo {
 namespace {

@@ -6,9 +6,9 @@
 #include <string_view>
 #include <utility>
 
+#include "common/kubernetes/object.h"
 #include "kubernetes/replace.h"
 #include "output/tree.h"
-#include "server/kubernetes/object.h"
 #include "undo/kubernetes_plan.h"
 
 namespace kvd::ctl::undo {

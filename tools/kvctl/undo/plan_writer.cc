@@ -30,7 +30,7 @@ constexpr absl::Duration kRepeatFor = absl::Seconds(60);
 constexpr absl::Duration kRepeatAfter = absl::Milliseconds(100);
 
 bool Says(const absl::Status& status, Error error) {
-  return server::ErrorFromText(base::FromAbsl(status.message())) == error;
+  return ErrorFromText(base::FromAbsl(status.message())) == error;
 }
 
 bool IsTooLarge(const absl::Status& status) {
@@ -39,7 +39,7 @@ bool IsTooLarge(const absl::Status& status) {
 
 bool MayPass(const absl::Status& status) {
   return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
-         AsksToWait(server::ErrorFromText(base::FromAbsl(status.message())));
+         AsksToWait(ErrorFromText(base::FromAbsl(status.message())));
 }
 
 size_t BytesOfItem(const Item& item) {

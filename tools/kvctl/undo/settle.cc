@@ -2,7 +2,7 @@
 
 #include "absl/time/clock.h"
 #include "base/steady_time.h"
-#include "server/kubernetes/object.h"
+#include "common/kubernetes/object.h"
 
 namespace kvd::ctl::undo {
 

@@ -5,10 +5,10 @@
 #include <string_view>
 #include <utility>
 
+#include "common/kubernetes/object.h"
 #include "net/front_door.h"
 #include "net/http_call.h"
 #include "server/http/ui/ui_files.h"
-#include "server/kubernetes/object.h"
 
 namespace kvd::server {
 namespace {

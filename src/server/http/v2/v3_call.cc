@@ -10,9 +10,9 @@
 #include "base/json_text.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
+#include "common/errors/error.h"
 #include "net/call_observer.h"
 #include "net/io_threads.h"
-#include "server/errors/error.h"
 #include "server/http/gateway/status_json.h"
 
 namespace kvd::server {

@@ -23,7 +23,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/executor.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/member/compaction/revision_times.h"
 
 namespace kvd::server {

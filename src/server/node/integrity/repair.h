@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "common/errors/error.h"
 #include "server/disk/repair_record.h"
-#include "server/errors/error.h"
 #include "server/node/peers/peer_network.h"
 
 namespace kvd::server {

@@ -14,7 +14,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "base/thread_role.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/node/leadership/leader_candidacy.h"
 
 namespace kvd::server {

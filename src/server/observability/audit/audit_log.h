@@ -28,9 +28,9 @@
 #include "base/executor.h"
 #include "base/key_interval.h"
 #include "base/slot_ring.h"
+#include "common/errors/error.h"
 #include "net/call_observer.h"
 #include "net/method_table.h"
-#include "server/errors/error.h"
 #include "server/observability/audit/audit_file.h"
 #include "server/observability/audit/request_facts.h"
 

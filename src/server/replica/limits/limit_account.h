@@ -11,7 +11,7 @@
 #include "absl/functional/function_ref.h"
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "server/errors/error.h"
+#include "common/errors/error.h"
 #include "server/replica/limits/space_rule.h"
 #include "server/replica/limits/write_limit.h"
 

@@ -9,9 +9,9 @@
 
 #include "absl/container/inlined_vector.h"
 #include "base/key_interval.h"
+#include "common/kubernetes/object.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/usage.pb.h"
-#include "server/kubernetes/object.h"
 #include "storage/records.h"
 #include "storage/store.h"
 

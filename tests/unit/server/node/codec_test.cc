@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
+#include "common/errors/error.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "raftpb/raft.pb.h"
-#include "server/errors/error.h"
 #include "server/node/peers/raft_messages.h"
 #include "server/replica/alarms.h"
 #include "server/replica/proposal_table.h"

@@ -1,4 +1,4 @@
-#include "server/requests/parse_request.h"
+#include "common/formats/parse_request.h"
 
 #include <gtest/gtest.h>
 

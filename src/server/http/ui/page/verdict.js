@@ -1,4 +1,4 @@
-// Gets the verdict on the cluster from a member, which has the rules of `kvctl status` (src/server/health/verdict.h).
+// Gets the verdict on the cluster from a member, which has the rules of `kvctl status` (src/common/health/verdict.h).
 import { HERE, call } from "./api.js";
 import { element, note, withCommands } from "./dom.js";
 import { Feed } from "./feed.js";

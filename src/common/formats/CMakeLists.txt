@@ -1,0 +1,5 @@
+kvd_part(common formats
+  SOURCES
+    parse_request.cc
+  DEPS kvd_base absl::strings
+  PRIVATE_DEPS kvd_proto)

@@ -1,5 +1,0 @@
-kvd_part(server errors
-  SOURCES
-    error.cc
-  DEPS kvd_base absl::status kvd_storage
-  PRIVATE_DEPS absl::strings)

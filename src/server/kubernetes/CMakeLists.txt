@@ -1,9 +1,0 @@
-kvd_part(server kubernetes
-  SOURCES
-    cbor_object.cc
-    json_object.cc
-    object.cc
-    protobuf_object.cc
-    tree.cc
-  DEPS kvd_base
-  PRIVATE_DEPS absl::strings absl::str_format absl::time)
