@@ -18,7 +18,7 @@ include(KvdCompiler)
 include(KvdHardening)
 include(KvdDependencies)
 include(KvdHeaders)
-include(KvdRoom)
+include(KvdModule)
 
 if(KVD_BUILD_TESTS)
   enable_testing()
@@ -31,7 +31,7 @@ else()
   set(on_demand EXCLUDE_FROM_ALL)
 endif()
 
-# The rooms, lowest first. A room sees only the rooms it names in DEPS (cmake/KvdRoom.cmake).
+# The modules, lowest first. A module sees only the modules it names in DEPS (cmake/KvdModule.cmake).
 add_subdirectory(proto ${on_demand})
 add_subdirectory(src/base ${on_demand})
 add_subdirectory(src/raft ${on_demand})

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The include rule of the source tree: a room includes only rooms below it.
+# The include rule of the source tree: a module includes only modules below it.
 #
 #   base <- raft, wal, storage, net <- server <- embed, tools
 #   base, storage <- common <- server, client
@@ -18,7 +18,7 @@ complain() {
   bad=1
 }
 
-# allowed ROOM: what its sources may include, as a pattern of first path components.
+# allowed MODULE: what its sources may include, as a pattern of first path components.
 allowed() {
   case "$1" in
     base) echo 'base' ;;
@@ -29,14 +29,14 @@ allowed() {
   esac
 }
 
-rooms='base|raft|wal|storage|net|common|client|embed|server|tools|tests'
-for room in base raft wal storage net common client server; do
-  permitted=$(allowed "$room")
+modules='base|raft|wal|storage|net|common|client|embed|server|tools|tests'
+for module in base raft wal storage net common client server; do
+  permitted=$(allowed "$module")
   while IFS= read -r hit; do
-    [[ "$hit" =~ include\ \"($rooms)/ ]] || continue
+    [[ "$hit" =~ include\ \"($modules)/ ]] || continue
     first=${BASH_REMATCH[1]}
-    [[ "$first" =~ ^($permitted)$ ]] || complain "$hit" "$room must not include $first"
-  done < <(search -rnE '^\s*#\s*include "' --include='*.h' --include='*.cc' "src/$room")
+    [[ "$first" =~ ^($permitted)$ ]] || complain "$hit" "$module must not include $first"
+  done < <(search -rnE '^\s*#\s*include "' --include='*.h' --include='*.cc' "src/$module")
 done
 
 while IFS= read -r hit; do
@@ -50,12 +50,12 @@ while IFS= read -r hit; do
 done < <(search -rnE '^\s*#\s*include ["<](thread|mutex|condition_variable|fstream|iostream|fcntl.h|unistd.h|base/(log|file_system|executor|clock).h|absl/synchronization/|absl/time/clock)' \
   src/raft)
 
-# Heavy libraries must not spread through headers: a header that includes one is not included by another room's headers.
+# Heavy libraries must not spread through headers: a header that includes one is not included by another module's headers.
 while IFS= read -r header; do
-  room=$(cut -d/ -f2 <<< "$header")
+  module=$(cut -d/ -f2 <<< "$header")
   while IFS= read -r hit; do
-    complain "$hit" "this header pulls in a heavy library; headers of other rooms must not"
-  done < <(search -rnF "#include \"${header#src/}\"" --include='*.h' src tools | search -v "^src/$room/")
+    complain "$hit" "this header pulls in a heavy library; headers of other modules must not"
+  done < <(search -rnF "#include \"${header#src/}\"" --include='*.h' src tools | search -v "^src/$module/")
 done < <(search -rlE '^\s*#\s*include [<"](rocksdb/|boost/asio|boost/beast|nghttp2/|openssl/|yaml[.]h|spdlog/|grpcpp/)' \
   --include='*.h' src)
 

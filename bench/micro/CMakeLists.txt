@@ -1,4 +1,4 @@
-# Micro-benchmarks: kvd_bench(name rooms...) builds name from name.cc.
+# Micro-benchmarks: kvd_bench(name modules...) builds name from name.cc.
 add_library(kvd_bench_instructions STATIC instructions.cc)
 target_include_directories(kvd_bench_instructions PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_bench_instructions PUBLIC benchmark::benchmark PRIVATE kvd_warnings)

@@ -1,4 +1,4 @@
-kvd_room(base
+kvd_module(base
   SOURCES
     check.cc
     clock.cc

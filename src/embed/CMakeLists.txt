@@ -26,7 +26,7 @@ set_target_properties(kvd_embed PROPERTIES OUTPUT_NAME kvd EXPORT_NAME kvd
 target_compile_features(kvd_embed INTERFACE cxx_std_20)
 target_include_directories(kvd_embed
   PUBLIC $<BUILD_INTERFACE:${kvd_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>
-  PRIVATE ${kvd_BINARY_DIR}/rooms/embed)
+  PRIVATE ${kvd_BINARY_DIR}/modules/embed)
 # The loader searches some 70 libraries for each symbol, in this order. These define most symbols, and save it a third of its time.
 target_link_libraries(kvd_embed PRIVATE ${KVD_ROCKSDB_LIBRARY} stdc++ protobuf::libprotobuf gRPC::grpc)
 target_link_libraries(kvd_embed PRIVATE kvd_warnings kvd_base kvd_client kvd_net kvd_net_startup kvd_proto kvd_server_bootstrap

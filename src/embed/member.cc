@@ -41,7 +41,7 @@
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd {
 namespace embed {

@@ -27,7 +27,7 @@
 #include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
 #include "server/membership/memory_mark.h"
-#include "server/recovery/past.h"
+#include "server/recovery/ancestry.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/former_directories.h"
 #include "wal/wal.h"
@@ -341,8 +341,9 @@ uint64_t VolumeBytes(std::filesystem::path path) {
 void MakeClusterUnique(const server::ParseResult& parsed, MemberConfig* member) {
   server::Config& config = member->config;
   if (member->memory == nullptr || parsed.Given("initial-cluster-token")) return;
-  const auto founders = server::ParseInitialCluster(config.initial_cluster);
-  if (founders.ok() && founders->size() == 1 && !config.ShouldDiscover() && config.discovery_srv.empty())
+  const auto initial_members = server::ParseInitialCluster(config.initial_cluster);
+  if (initial_members.ok() && initial_members->size() == 1 && !config.ShouldDiscover() &&
+      config.discovery_srv.empty())
     config.initial_cluster_token = member->memory->path();
 }
 
@@ -380,7 +381,7 @@ void WarnOfWildcard(const server::Config& config) {
       {"peer_url", server::Join(config.advertise_peer_urls)});
 }
 
-void MarkFounderInMemory(MemberConfig* member) {
+void MarkInitialMemberInMemory(MemberConfig* member) {
   server::Config& config = member->config;
   if (member->memory == nullptr || !config.library.is_open || config.read_replica ||
       config.listen_peer_urls.empty())
@@ -454,7 +455,7 @@ Result<MemberConfig> ConfigOf(const Member::Options& options) {
   if (Status checked = CheckChosenPorts(*parsed, member.config); !checked.ok()) return checked;
   WarnIfAnyProcessCanJoin(member.config);
   WarnOfWildcard(member.config);
-  MarkFounderInMemory(&member);
+  MarkInitialMemberInMemory(&member);
   return member;
 }
 

@@ -8,7 +8,7 @@
 #include "embed/member_config.h"
 #include "kvd/member.h"
 #include "server/recovery/point_in_time.h"
-#include "server/recovery/restoration.h"
+#include "server/recovery/restore.h"
 #include "server/recovery/stopped_member.h"
 
 namespace kvd {

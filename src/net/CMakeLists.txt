@@ -1,4 +1,4 @@
-kvd_room(net
+kvd_module(net
   SOURCES
     body_stream.cc
     connection.cc

@@ -1,4 +1,4 @@
-kvd_room(raft
+kvd_module(raft
   SOURCES
     conf_change.cc
     early_election.cc

@@ -1,4 +1,4 @@
-# The parts of the member, lowest first; each is a library of its own (cmake/KvdRoom.cmake).
+# The parts of the member, lowest first; each is a library of its own (cmake/KvdModule.cmake).
 foreach(part membership config bootstrap lease watch auth requests archive disk restore replica recovery node gate observability api http member)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})

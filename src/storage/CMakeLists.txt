@@ -1,4 +1,4 @@
-kvd_room(storage
+kvd_module(storage
   SOURCES
     compaction/compaction_hash.cc
     compaction/reclaimer.cc

@@ -1,4 +1,4 @@
-kvd_room(wal
+kvd_module(wal
   SOURCES
     entry_index.cc
     record.cc

@@ -9,7 +9,7 @@
 #include "fuzz_input.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/lease/lease_record.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/replica/alarms.h"
 #include "storage/meta.h"
 #include "storage/records.h"

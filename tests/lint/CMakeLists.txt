@@ -1,4 +1,4 @@
-# The include rule, shown twice: by reading the sources, and by compiling a forbidden include in each room.
+# The include rule, shown twice: by reading the sources, and by compiling a forbidden include in each module.
 add_test(NAME include_rule_sources COMMAND ${CMAKE_SOURCE_DIR}/scripts/check-includes.sh)
 add_test(NAME ban_list COMMAND ${CMAKE_SOURCE_DIR}/scripts/check-bans.sh)
 add_test(NAME active_flags
@@ -6,18 +6,18 @@ add_test(NAME active_flags
 add_test(NAME man_pages
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/man_pages.py ${CMAKE_SOURCE_DIR} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
-# What a source of each room is compiled with, so far as includes go.
-set(rooms)
-foreach(room base raft wal storage net client)
-  if(TARGET kvd_${room})
-    list(APPEND rooms ${room})
-    file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${room}.flags
-      CONTENT "-I$<JOIN:$<REMOVE_DUPLICATES:$<TARGET_PROPERTY:kvd_${room},INCLUDE_DIRECTORIES>>, -I>\n")
+# What a source of each module is compiled with, so far as includes go.
+set(modules)
+foreach(module base raft wal storage net client)
+  if(TARGET kvd_${module})
+    list(APPEND modules ${module})
+    file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${module}.flags
+      CONTENT "-I$<JOIN:$<REMOVE_DUPLICATES:$<TARGET_PROPERTY:kvd_${module},INCLUDE_DIRECTORIES>>, -I>\n")
   endif()
 endforeach()
 add_test(NAME include_rule
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/include_rule.sh ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR}
-          ${CMAKE_CURRENT_BINARY_DIR} ${rooms})
+          ${CMAKE_CURRENT_BINARY_DIR} ${modules})
 set_tests_properties(include_rule include_rule_sources ban_list active_flags man_pages PROPERTIES LABELS lint TIMEOUT 120)
 
 # The checks of CI must be able to fail.

@@ -60,7 +60,7 @@ SimCluster::SimCluster(const Options& options)
     member.peer_urls = {"http://127.0.0.1:" + std::to_string(10000 + i)};
     member.id = server::BootstrapMemberId(member.peer_urls, "sim");
     ids.push_back(member.id);
-    founders_.push_back(member);
+    initial_members_.push_back(member);
   }
   cluster_id_ = server::ClusterIdOf(ids);
   members_.resize(options.members + options.spare);
@@ -81,8 +81,8 @@ SimCluster::SimCluster(const Options& options)
     if (options.checker != nullptr) m.trace = std::make_unique<TraceFilter>(*this, i);
     if (i >= options.members) continue;
     m.id = ids[i];
-    m.peer_urls = founders_[i].peer_urls;
-    absl::Status booted = Boot(i, Start::kFound, founders_);
+    m.peer_urls = initial_members_[i].peer_urls;
+    absl::Status booted = Boot(i, Start::kFound, initial_members_);
     KVD_CHECK(booted.ok(), std::string(booted.ToString()).c_str());
   }
 }
@@ -164,7 +164,8 @@ absl::Status SimCluster::Boot(size_t i, Start start, std::vector<Member> members
   absl::StatusOr<server::MemberDisk::State> state =
       start == Start::kAgain
           ? m.disk->Open()
-          : m.disk->Create(m.id, cluster_id_, start == Start::kFound ? founders_ : std::vector<Member>());
+          : m.disk->Create(m.id, cluster_id_,
+                           start == Start::kFound ? initial_members_ : std::vector<Member>());
   if (!state.ok()) {
     TearDown(i);
     return state.status();

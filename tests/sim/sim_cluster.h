@@ -279,7 +279,7 @@ class SimCluster {
   base::Random crash_random_;
   base::SimScheduler scheduler_;
   std::unique_ptr<base::Executor> wire_;
-  std::vector<server::Member> founders_;
+  std::vector<server::Member> initial_members_;
   uint64_t cluster_id_ = 0;
   double loss_;
   double duplicate_;

@@ -169,9 +169,9 @@ void Truth::OnState(size_t member, const std::string& encoded) {
 
 void Truth::OnMembership(size_t member, const std::string& state, const std::string& membership) {
   // The first entries add the founders. A founder knows all of them from the start, a later member does not.
-  constexpr uint64_t kMostFounders = 10;
+  constexpr uint64_t kMostInitialMembers = 10;
   storage::MetaState at;
-  if (!storage::DecodeState(state, &at) || at.applied_index <= kMostFounders) return;
+  if (!storage::DecodeState(state, &at) || at.applied_index <= kMostInitialMembers) return;
   const auto [known, added] = memberships_.try_emplace(at.applied_index, membership, member);
   if (!added && known->second.first != membership) {
     verdict_.Fail("agreement",

@@ -35,14 +35,14 @@ add_library(kvctl_lib STATIC
   hints.cc
   kubernetes/replace.cc
   manual.cc
-  members/data_aside.cc
+  members/data_renaming.cc
   members/failover_command.cc
   members/leader_commands.cc
   members/learner.cc
   members/leave_command.cc
   members/member_changes.cc
   members/member_commands.cc
-  members/member_history.cc
+  members/member_epoch.cc
   members/member_names.cc
   members/member_role.cc
   members/member_walks.cc

@@ -16,7 +16,7 @@
 #include "client/messages.h"
 #include "client/remote_transport.h"
 #include "connection_options.h"
-#include "members/member_history.h"
+#include "members/member_epoch.h"
 #include "net/status_code.h"
 #include "server/config/input_text.h"
 #include "srv_lookup.h"
@@ -236,7 +236,7 @@ Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* 
     }
     return {Code::kUnavailable, WithAdvice(fault, options_)};
   }
-  return CallEndpoint(endpoint, StatusRequestWithHistory(), response, options_.dial_timeout);
+  return CallEndpoint(endpoint, StatusRequestWithEpoch(), response, options_.dial_timeout);
 }
 
 Status Client::Stream(const std::string& endpoint, const Message& request, Message* response,

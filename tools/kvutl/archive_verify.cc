@@ -16,8 +16,8 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "print_facts.h"
-#include "server/archive/histories.h"
-#include "server/recovery/recovery.h"
+#include "server/archive/epochs.h"
+#include "server/recovery/archive_replay.h"
 
 namespace kvd::utl {
 namespace {
@@ -181,10 +181,10 @@ class VerifyCommand final : public Command {
     const std::string revision = base::StrCat(verified.newest.revision);
     const std::string time = archive::ShownTime(plan.time);
     const std::string hashes = base::StrCat(verified.hashes);
-    const std::string history = archive::ShownHistory(plan.history);
+    const std::string epoch = archive::ShownEpoch(plan.epoch);
     if (format == "simple") {
       streams.out << "revision " << revision << " of " << time << " can be restored; equal hashes: " << hashes
-                  << "\nhistory: " << history << "\n";
+                  << "\nhistory: " << epoch << "\n";
       return;
     }
     PrintFacts(format,
@@ -192,7 +192,7 @@ class VerifyCommand final : public Command {
                 {"time", time, "Time", "time", time, /*quoted=*/true},
                 {"equal hashes", hashes, "Equal hashes", "equalHashes", hashes},
                 {"timeline", plan.directory, "Timeline", "timeline", plan.directory, /*quoted=*/true},
-                {"history", history, "History", "history", history, /*quoted=*/true}},
+                {"history", epoch, "History", "history", epoch, /*quoted=*/true}},
                streams.out);
   }
 

@@ -10,7 +10,7 @@
 #include "absl/status/statusor.h"
 #include "server/config/cluster_file.h"
 #include "server/config/config.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::utl {
 

@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/membership/aside/set_aside.h"
+#include "server/membership/renamed_data/renames.h"
 #include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
@@ -38,14 +38,14 @@ absl::StatusOr<bool> HasRunBefore(const server::Config& config) {
   return fs.Exists(base::JoinPath(config.data_dir, server::file_name::kRemovedMember));
 }
 
-struct OtherFounders {
+struct OtherInitialMembers {
   std::string running;  // the name of one that has data
   std::string unknown;  // the name of one that may have data
 };
 
-OtherFounders AskOtherFounders(const server::UrlsMap& others,
-                               const server::BootstrapEnvironment& environment) {
-  OtherFounders found;
+OtherInitialMembers AskOtherInitialMembers(const server::UrlsMap& others,
+                                           const server::BootstrapEnvironment& environment) {
+  OtherInitialMembers found;
   for (const auto& [name, urls] : others) {
     const std::vector<std::string> texts = server::ToStrings(urls);
     if (environment.fetch_announcement(texts, kSeedTimeout).ok()) continue;
@@ -59,7 +59,7 @@ absl::StatusOr<bool> AwaitOthersWithoutData(const server::Config& config, const 
   if (!environment.ok()) return environment.status();
   std::string reported;
   for (int rounds = 0; rounds < kSeedRounds;) {
-    const OtherFounders found = AskOtherFounders(others, *environment);
+    const OtherInitialMembers found = AskOtherInitialMembers(others, *environment);
     if (!found.running.empty()) {
       return NothingToRestore(base::StrCat("the cluster exists: member \"", found.running, "\" runs"));
     }
@@ -77,17 +77,17 @@ absl::StatusOr<bool> AwaitOthersWithoutData(const server::Config& config, const 
 }  // namespace
 
 absl::StatusOr<bool> AwaitSeeding(const server::Config& config) {
-  absl::StatusOr<server::UrlsMap> founders = server::ParseInitialCluster(config.initial_cluster);
-  if (!founders.ok()) return founders.status();
-  if (founders->empty()) return absl::InvalidArgumentError("--seed-cluster needs --initial-cluster");
-  const std::string first = founders->begin()->first;
+  absl::StatusOr<server::UrlsMap> initial_members = server::ParseInitialCluster(config.initial_cluster);
+  if (!initial_members.ok()) return initial_members.status();
+  if (initial_members->empty()) return absl::InvalidArgumentError("--seed-cluster needs --initial-cluster");
+  const std::string first = initial_members->begin()->first;
   if (first != config.name) return NothingToRestore(base::StrCat("this member joins \"", first, "\""));
   const absl::StatusOr<bool> has_run = HasRunBefore(config);
   if (!has_run.ok()) return has_run.status();
   if (*has_run) return NothingToRestore("this member has data");
-  founders->erase(first);
-  if (founders->empty()) return true;
-  return AwaitOthersWithoutData(config, *founders);
+  initial_members->erase(first);
+  if (initial_members->empty()) return true;
+  return AwaitOthersWithoutData(config, *initial_members);
 }
 
 }  // namespace kvd::utl

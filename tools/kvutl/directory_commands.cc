@@ -17,7 +17,7 @@
 #include "member_defrag.h"
 #include "offline_member.h"
 #include "progress.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/config/config.h"
 #include "server/disk/data_version.h"
 #include "server/disk/repair_record.h"

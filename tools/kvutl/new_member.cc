@@ -16,9 +16,9 @@
 #include "local_member.h"
 #include "server/config/own_place.h"
 #include "server/disk/data_version.h"
-#include "server/membership/aside/old_data.h"
 #include "server/membership/peers_file.h"
-#include "server/recovery/past.h"
+#include "server/membership/renamed_data/old_data.h"
+#include "server/recovery/ancestry.h"
 
 namespace kvd::utl {
 namespace {

@@ -11,9 +11,9 @@
 #include "new_member.h"
 #include "progress.h"
 #include "server/config/kubeadm.h"
-#include "server/recovery/past.h"
+#include "server/recovery/ancestry.h"
 #include "server/recovery/point_in_time.h"
-#include "server/recovery/restoration.h"
+#include "server/recovery/restore.h"
 
 namespace kvd::utl {
 namespace {

@@ -12,10 +12,10 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/config/own_place.h"
 #include "server/disk/data_version.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 #include "server/membership/peers_file.h"
 #include "server/recovery/failover_record.h"
-#include "server/recovery/restoration.h"
+#include "server/recovery/restore.h"
 
 namespace kvd::utl {
 namespace {
@@ -47,7 +47,7 @@ OldMember ReadOldMember(const std::string& data_dir) {
         server::ReadDataVersion(fs, member).value_or(std::nullopt);
     return {std::move(voters), version ? version->cluster_id : 0,
             fs.Exists(server::MemberPath(dir, server::file_name::kRemoved)).value_or(false) ||
-                server::HasGivenWay(server::ReadFailover(fs, member).value_or(server::FailoverRecord()))};
+                server::HasShutDown(server::ReadFailover(fs, member).value_or(server::FailoverRecord()))};
   }
   return {};
 }
@@ -120,12 +120,13 @@ absl::StatusOr<std::string> OwnNameAmong(const Addresses& voters, const Restored
 absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& cluster,
                                                     const RestoreSource& source) {
   server::Config config = cluster.member;
-  const absl::StatusOr<std::vector<server::Member>> founders = server::InitialMembers(config);
+  const absl::StatusOr<std::vector<server::Member>> initial_members = server::InitialMembers(config);
   const absl::StatusOr<server::ClusterFile> file =
       server::ClusterFile::Read(config.cluster_file.substr(config.cluster_file.starts_with('-') ? 1 : 0));
-  if (!founders.ok() || !file.ok()) return founders.ok() ? file.status() : founders.status();
+  if (!initial_members.ok() || !file.ok())
+    return initial_members.ok() ? file.status() : initial_members.status();
   const OldMember old = ReadOldMember(cluster.old_data_dir);
-  const uint64_t in_file = server::Founders{*founders}.cluster_id();
+  const uint64_t in_file = server::InitialMemberList{*initial_members}.cluster_id();
   // A backup file must not depend on the archive's volume while the old data tell the ID.
   const uint64_t known = old.cluster_id != 0 ? old.cluster_id : IdInArchive(config);
 

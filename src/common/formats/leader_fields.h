@@ -1,5 +1,5 @@
 // What a client learns about the preferred leader (server/node/leadership/leadership.h), in fields that etcd's messages do not
-// have. A member sends them only if the request has kStatusHistoryField (status_history.h).
+// have. A member sends them only if the request has kStatusEpochField (status_epoch.h).
 #pragma once
 
 #include <cstdint>

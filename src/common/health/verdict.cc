@@ -10,7 +10,7 @@
 #include "base/human_bytes.h"
 #include "base/log.h"
 #include "common/errors/error.h"
-#include "common/formats/history_id.h"
+#include "common/formats/epoch_id.h"
 #include "common/formats/member_word.h"
 
 namespace kvd::health {
@@ -27,7 +27,7 @@ class Judgement {
       members_in_file_ = std::max(members_in_file_, member.members_in_file);
       awaited_voters_ = std::max(awaited_voters_, member.awaited_voters);
       former_voters_ = std::max(former_voters_, member.former_voters);
-      is_recovered_ |= GenerationOf(member.history) > 1;
+      is_recovered_ |= GenerationOf(member.epoch) > 1;
       if (member.is_learner) continue;
       ++voters_;
       if (member.status) ++answering_voters_;
@@ -35,7 +35,7 @@ class Judgement {
   }
 
   ClusterReport Make() {
-    CheckHistories();
+    CheckEpochs();
     CheckService();
     CheckWrites();
     CheckAlarms();
@@ -76,11 +76,11 @@ class Judgement {
   }
 
   // Such members refuse one another. Clients that reach both get different data.
-  void CheckHistories() {
+  void CheckEpochs() {
     std::map<uint64_t, std::vector<std::string>> names;
     for (const auto* members : {&facts_.members, &facts_.unlisted}) {
       for (const MemberFacts& member : *members) {
-        if (member.history != 0) names[member.history].push_back(NameOf(member));
+        if (member.epoch != 0) names[member.epoch].push_back(NameOf(member));
       }
     }
     if (names.size() <= 1) {
@@ -91,8 +91,8 @@ class Judgement {
     }
     std::vector<std::string> groups;
     groups.reserve(names.size());
-    for (const auto& [history, members] : names) {
-      groups.push_back(absl::StrCat(base::HexId(history), " (", absl::StrJoin(members, ", "), ")"));
+    for (const auto& [epoch, members] : names) {
+      groups.push_back(absl::StrCat(base::HexId(epoch), " (", absl::StrJoin(members, ", "), ")"));
     }
     Add("historiesDiffer", kWholeCluster, State::kDown,
         absl::StrCat("The members are of different histories, and have different data: ",

@@ -23,7 +23,7 @@ struct MemberFacts {
   bool is_learner = false;
   std::optional<etcdserverpb::StatusResponse> status;  // nothing: it did not answer
   std::string error;                                   // why it did not
-  uint64_t history = 0;                                // 0: it tells none
+  uint64_t epoch = 0;                                  // 0: it tells none
   std::string program;                                 // "kvd 0.8.0" or "etcd"; empty: unknown
   bool is_read_replica = false;                        // it is a learner too
   bool has_failed = false;                             // `error` does not show that it is down

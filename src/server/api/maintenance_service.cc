@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "common/formats/leader_fields.h"
-#include "common/formats/status_history.h"
+#include "common/formats/status_epoch.h"
 #include "kvdpb/care.pb.h"
 #include "server/api/call_helpers.h"
 #include "server/api/downgrade.h"
@@ -25,7 +25,7 @@ namespace {
 // Only kvctl asks for the fields that etcd does not have.
 bool AsksForOwnFields(std::string_view request) {
   for (FieldReader asked(request); asked.Next();) {
-    if (asked.field() == kStatusHistoryField) return true;
+    if (asked.field() == kStatusEpochField) return true;
   }
   return false;
 }
@@ -129,7 +129,7 @@ void MaintenanceService::Status(const net::UnaryCall& call, std::string_view, co
     status.mutable_downgradeinfo()->set_targetversion(view->downgrade.target_version);
   std::string body = status.SerializeAsString();
   if (AsksForOwnFields(call.request())) {
-    AppendUint64Field(body, kStatusHistoryField, member->history);
+    AppendUint64Field(body, kStatusEpochField, member->epoch);
     AppendUint64Field(body, kLeaderPriorityField, member->leader_priority);
     if (!member->leader_problem.empty()) AppendBytesField(body, kLeaderProblemField, member->leader_problem);
     AppendUint64Field(body, kLeaderHoldField, HoldMilliseconds(member->leader_hold));

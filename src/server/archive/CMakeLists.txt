@@ -9,7 +9,7 @@ kvd_part(server archive
     file_target.cc
     files.cc
     format.cc
-    histories.cc
+    epochs.cc
     mark_queue.cc
     recorded_hashes.cc
     recovery_plan.cc

@@ -32,7 +32,7 @@ constexpr base::Nanos kLongestRepairPause = std::chrono::minutes(10);
 constexpr base::Nanos kHashAgain = std::chrono::minutes(10);
 // A new history gets its ID just after the first election. A cluster with members of earlier versions may
 // have none for long.
-constexpr base::Nanos kWaitForHistory = std::chrono::seconds(3);
+constexpr base::Nanos kWaitForEpoch = std::chrono::seconds(3);
 // Until its timeline has begun, nothing shows a further restore which revisions a restored cluster uses.
 constexpr base::Nanos kLookSoon = std::chrono::milliseconds(100);
 // A follower keeps entries for the archive unless it seems to be given up, or is not the leader's.
@@ -188,14 +188,14 @@ void Archiver::Run() {
     writing_.reset();
     next_attempt_ = next_check_ = base::Nanos(0);
   }
-  const uint64_t history = source_.State().history;
-  if (history != checked_history_) {
+  const uint64_t epoch = source_.State().epoch;
+  if (epoch != checked_epoch_) {
     next_check_ = base::Nanos(0);
     was_whole_ = false;
   }
   // The log of a forced cluster continues that of the history before.
-  const uint64_t written = writing_ == nullptr ? 0 : writing_->segments->history();
-  if (history != 0 && written != 0 && history != written) writing_.reset();
+  const uint64_t written = writing_ == nullptr ? 0 : writing_->segments->epoch();
+  if (epoch != 0 && written != 0 && epoch != written) writing_.reset();
   if (term_) {
     Write();
   } else {
@@ -204,16 +204,15 @@ void Archiver::Run() {
   Check();
   if (!term_) ProbeIfDue();
   if (writing_ != nullptr) Maintain();
-  const bool may_begin_soon = !source_.has_leader() || AwaitsHistory() ||
+  const bool may_begin_soon = !source_.has_leader() || AwaitsEpoch() ||
                               (term_ && writing_ == nullptr && source_.other_writers().incomplete);
   executor_.PostAfter(may_begin_soon ? std::min(kLookSoon, options_.mark_interval) : options_.mark_interval,
                       [this] { Run(); });
 }
 
-bool Archiver::AwaitsHistory() const {
+bool Archiver::AwaitsEpoch() const {
   role_.AssertHeld();
-  return term_ && writing_ == nullptr && Now() - leads_since_ < kWaitForHistory &&
-         source_.State().history == 0;
+  return term_ && writing_ == nullptr && Now() - leads_since_ < kWaitForEpoch && source_.State().epoch == 0;
 }
 
 void Archiver::WarnIfBehind() {
@@ -252,8 +251,8 @@ void Archiver::CheckNow() {
     written = ChainWatch::Written{writing_->segments->timeline(), writing_->segments->archived(),
                                   writing_->scrubber.damaged()};
   }
-  checked_history_ = source_.State().history;
-  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written, checked_history_);
+  checked_epoch_ = source_.State().epoch;
+  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written, checked_epoch_);
   next_check_ = Now() + options_.sync_interval;
   if (!found.ok()) {
     found_.reset();
@@ -291,7 +290,7 @@ void Archiver::CheckNow() {
 
 absl::Status Archiver::CheckKey() {
   const absl::StatusOr<Encryption> found =
-      FindEncryption(target_, options_.cluster_id, source_.State().history);
+      FindEncryption(target_, options_.cluster_id, source_.State().epoch);
   if (!found.ok()) return found.status();
   const bool has_key = !target_.key_id().empty();
   const LogSource::OtherWriters others = source_.other_writers();
@@ -378,7 +377,7 @@ void Archiver::Write() {
   if (Now() < next_attempt_) return;
   if (writing_ == nullptr) {
     if (Now() < next_timeline_) return;
-    if (AwaitsHistory() && !stopping_) return;
+    if (AwaitsEpoch() && !stopping_) return;
     if (const absl::Status key = CheckKey(); !key.ok()) return ReportWrite(key);
     absl::StatusOr<std::unique_ptr<SegmentWriter>> opened =
         SegmentWriter::Open({target_, source_, marks_, executor_.clock(), options_.cluster_id,

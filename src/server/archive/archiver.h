@@ -17,7 +17,7 @@
 // A member writes nothing to an archive that has another key (encryption.h). A plain archive becomes encrypted once all
 // voters have a key. Files are kept for the longest retention among the voters.
 //
-// Another history with the same cluster ID may write to the target (histories.h). Its timelines count for
+// Another history with the same cluster ID may write to the target (epochs.h). Its timelines count for
 // nothing here. The leader records that both are written, and warns.
 //
 // Thread-safety: Start before the executor runs other tasks of this object; Stop and the numbers on any thread.
@@ -105,7 +105,7 @@ class Archiver {
   base::Nanos Patience() const;
 
   void Run();
-  bool AwaitsHistory() const;
+  bool AwaitsEpoch() const;
   void WriteRest();
   void MakeMissingBase();
   // On `timer`: the executor may be blocked by the target.
@@ -163,7 +163,7 @@ class Archiver {
   ChainWatch watch_ ABSL_GUARDED_BY(role_);
   std::optional<ChainWatch::Found> found_ ABSL_GUARDED_BY(role_);  // by the last check, unless it has failed
   bool was_whole_ ABSL_GUARDED_BY(role_) = false;                  // the chain, at the last successful check
-  uint64_t checked_history_ ABSL_GUARDED_BY(role_) = 0;            // this member's, at the last check
+  uint64_t checked_epoch_ ABSL_GUARDED_BY(role_) = 0;              // this member's, at the last check
   base::Nanos next_check_ ABSL_GUARDED_BY(role_){0};
   base::Nanos next_attempt_ ABSL_GUARDED_BY(role_){0};       // after a failure
   base::Nanos next_timeline_ ABSL_GUARDED_BY(role_){0};      // after a gap

@@ -18,12 +18,12 @@ void AddNames(const std::vector<std::string>& names, Timeline& timeline) {
     if (name.starts_with(kUnreadablePrefix))
       timeline.unreadable.insert(name.substr(kUnreadablePrefix.size()));
     if (name.starts_with(kRivalPrefix)) timeline.rivals.insert(name.substr(kRivalPrefix.size()));
-    if (const std::optional<uint64_t> id = NumberInName(kHistoryPrefix, name)) timeline.history = *id;
+    if (const std::optional<uint64_t> id = NumberInName(kEpochPrefix, name)) timeline.epoch = *id;
     if (const std::optional<uint64_t> revision = NumberInName(kRevisionPrefix, name)) {
       timeline.revision_elsewhere = std::max(timeline.revision_elsewhere, static_cast<int64_t>(*revision));
     }
   }
-  if (timeline.history == 0) timeline.history = timeline.writer.history;
+  if (timeline.epoch == 0) timeline.epoch = timeline.writer.epoch;
   timeline.next.reset();
   for (const std::string& name : names) {
     if (!name.starts_with(kNextPrefix) || timeline.rivals.contains(name.substr(kNextPrefix.size()))) continue;

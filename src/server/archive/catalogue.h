@@ -25,7 +25,7 @@ struct Timeline {
   std::set<std::string> unreadable;   // the names of files that a writer has found damaged
   std::optional<TimelineName> next;   // the timeline that was begun after this one, unless it is a rival
   raft::Index last_missing = 0;       // the last entry of files that are known to be missing or damaged
-  uint64_t history = 0;               // 0: not recorded
+  uint64_t epoch = 0;                 // 0: not recorded
   WriterState writer;                 // from `newest`
   std::set<std::string> rivals;       // the directories that are recorded as such
   int64_t revision_elsewhere = 0;     // the highest one that is recorded for other timelines
@@ -41,7 +41,7 @@ struct Timeline {
   // The highest revision that it knows, also of other timelines.
   int64_t highest_revision() const;
   // False if either history is not known.
-  bool IsOfOtherHistoryThan(uint64_t other) const { return history != 0 && other != 0 && history != other; }
+  bool IsOfOtherEpochThan(uint64_t other) const { return epoch != 0 && other != 0 && epoch != other; }
   // Treats the files with these names as missing.
   void Exclude(const std::set<std::string>& files);
 };

@@ -39,7 +39,7 @@ absl::StatusOr<ChainWatch::Known> ChainWatch::Read(const TimelineName& name, con
   return Known{ChainOf(*std::move(timeline), written), short_checks};
 }
 
-absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>& written, uint64_t history) {
+absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>& written, uint64_t epoch) {
   absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_, cluster_id_);
   if (!names.ok()) return names.status();
   std::map<std::string, Known> read;
@@ -55,14 +55,14 @@ absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>
   // Null for a timeline of another history.
   const auto own_chain_of = [&](const TimelineName& name) -> absl::StatusOr<std::shared_ptr<const Chain>> {
     if (written && written->timeline == name) return chain_of(name);
-    const auto seen = histories_.find(name.ToString());
-    if (seen != histories_.end() && seen->second != history) return nullptr;
+    const auto seen = epochs_.find(name.ToString());
+    if (seen != epochs_.end() && seen->second != epoch) return nullptr;
     absl::StatusOr<std::shared_ptr<const Chain>> chain = chain_of(name);
-    if (!chain.ok() || (*chain)->timeline.history == 0 || (*chain)->timeline.history == history) return chain;
-    histories_[name.ToString()] = (*chain)->timeline.history;
+    if (!chain.ok() || (*chain)->timeline.epoch == 0 || (*chain)->timeline.epoch == epoch) return chain;
+    epochs_[name.ToString()] = (*chain)->timeline.epoch;
     return nullptr;
   };
-  std::erase_if(histories_, [&](const auto& seen) {
+  std::erase_if(epochs_, [&](const auto& seen) {
     return std::none_of(names->begin(), names->end(),
                         [&](const TimelineName& name) { return name.ToString() == seen.first; });
   });
@@ -85,7 +85,7 @@ absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>
     if (!last.ok()) return last.status();
     found.newest = *last;
     if (found.newest != nullptr) continue;
-    if (written && history != 0) found.later_others.push_back(names->back());
+    if (written && epoch != 0) found.later_others.push_back(names->back());
     names->pop_back();
   }
   while (found.newest != nullptr && found.newest->timeline.next) {

@@ -51,7 +51,7 @@ class ChainWatch {
 
   // Passes over the timelines that record a history other than `history`, except for that of `written`.
   // `history` is 0 while it is not known, as in a restored member before the first election.
-  absl::StatusOr<Found> Check(const std::optional<Written>& written, uint64_t history);
+  absl::StatusOr<Found> Check(const std::optional<Written>& written, uint64_t epoch);
   // The next check lists all names. Only such a check finds a new base or hash in a chain that is whole.
   void Forget() { known_.clear(); }
 
@@ -67,7 +67,7 @@ class ChainWatch {
   const uint64_t cluster_id_;
   std::map<std::string, Known> known_;  // by directory: the timelines that the last check has read
   // By directory. The history of a timeline never changes, so those of others are read only once.
-  std::map<std::string, uint64_t> histories_;
+  std::map<std::string, uint64_t> epochs_;
 };
 
 }  // namespace kvd::server::archive

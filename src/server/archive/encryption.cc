@@ -17,7 +17,7 @@ absl::StatusOr<Timeline> ReadEnough(Target& target, const TimelineName& name) {
   Timeline timeline;
   timeline.name = name;
   if (!ReadNewest(target, timeline).ok() || !timeline.newest) return ReadTimeline(target, name);
-  timeline.history = timeline.writer.history;
+  timeline.epoch = timeline.writer.epoch;
   return timeline;
 }
 
@@ -51,7 +51,7 @@ absl::StatusOr<Encryption> EncryptionOf(Target& target, const Timeline& timeline
 
 }  // namespace
 
-absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, uint64_t history) {
+absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, uint64_t epoch) {
   absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target);
   if (!names.ok()) return names.status();
   std::ranges::reverse(*names);
@@ -63,7 +63,7 @@ absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, u
     if (is_foreign && (of_others != Encryption::kUndecided || !target.key_id().empty())) break;
     const absl::StatusOr<Timeline> timeline = ReadEnough(target, name);
     if (!timeline.ok()) return timeline.status();
-    const bool is_own = !is_foreign && !timeline->IsOfOtherHistoryThan(history);
+    const bool is_own = !is_foreign && !timeline->IsOfOtherEpochThan(epoch);
     if (!is_own && of_others != Encryption::kUndecided) continue;
     absl::StatusOr<Encryption> found = EncryptionOf(target, *timeline);
     if (!found.ok() || (is_own && *found != Encryption::kUndecided)) return found;

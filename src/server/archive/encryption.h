@@ -19,6 +19,6 @@ enum class Encryption {
 
 // The last timeline of the history decides, or else the last one of the cluster: a restored cluster has the same secrets.
 // It may even have another ID. So for a target without a key, the last timeline of any cluster counts after these.
-absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, uint64_t history);
+absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, uint64_t epoch);
 
 }  // namespace kvd::server::archive

@@ -136,7 +136,7 @@ absl::Status ReadHeader(std::string_view bytes, Segment* segment) {
   while (fields.Next()) {
     if (fields.field() == 1) version = fields.varint();
     if (fields.field() == 2) segment->cluster_id = fields.varint();
-    if (fields.field() == 3) segment->writer.history = fields.varint();
+    if (fields.field() == 3) segment->writer.epoch = fields.varint();
     if (fields.field() == 4) segment->writer.restored_to = static_cast<int64_t>(fields.varint());
     if (fields.field() == 5) segment->writer.absent.push_back(fields.varint());
     if (fields.field() == 6) segment->writer.sync_interval = static_cast<int64_t>(fields.varint());
@@ -232,11 +232,11 @@ SegmentBuilder::SegmentBuilder(uint64_t cluster_id, const Mark& before, const Wr
   std::string header;
   base::AppendUint64Field(header, 1, kFormatVersion);
   base::AppendUint64Field(header, 2, cluster_id);
-  base::AppendUint64Field(header, 3, writer.history);
+  base::AppendUint64Field(header, 3, writer.epoch);
   base::AppendInt64Field(header, 4, writer.restored_to);
   for (const uint64_t member : writer.absent) base::AppendUint64Field(header, 5, member);
   base::AppendInt64Field(header, 6, writer.sync_interval);
-  for (const uint64_t history : writer.superseded) base::AppendUint64Field(header, 7, history);
+  for (const uint64_t epoch : writer.superseded) base::AppendUint64Field(header, 7, epoch);
   base::AppendInt64Field(header, 8, writer.recovered_at);
   if (writer.max_learners)
     base::AppendUint64Field(header, 9, static_cast<uint64_t>(*writer.max_learners) + 1);

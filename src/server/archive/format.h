@@ -15,7 +15,7 @@
 // A timeline is an unbroken part of the log of one cluster. Its name is <time>-<cluster ID>-<random>, with the
 // time at which it was begun. The next one begins where the log cannot be continued: after a gap, and after a
 // restore, since a restored cluster numbers its entries anew. Several clusters may share a target. So may
-// several histories of one cluster ID (histories.h).
+// several histories of one cluster ID (epochs.h).
 //
 // base-…  is the state after the entry `index`, in the format of a backup (`kvctl snapshot save`).
 // log-…   is a segment: the entries from `first` to `last`. Segments of different writers may overlap. Entries
@@ -77,7 +77,7 @@ inline constexpr std::string_view kNewestName = "newest";
 inline constexpr std::string_view kUnreadablePrefix = "unreadable-";
 inline constexpr std::string_view kNextPrefix = "next-";
 // These sort after the segments, so that a list of the last names has them.
-inline constexpr std::string_view kHistoryPrefix = "of-history-";
+inline constexpr std::string_view kEpochPrefix = "of-history-";
 inline constexpr std::string_view kRivalPrefix = "rival-";
 inline constexpr std::string_view kRevisionPrefix = "revision-";
 // For reading. Writers begin a new segment much earlier, but a single entry may be large.
@@ -115,7 +115,7 @@ struct RecordedHash {
 
 // What the writer of `newest` records about its cluster. 0 or empty: not known.
 struct WriterState {
-  uint64_t history = 0;
+  uint64_t epoch = 0;
   // The compact revision with which the history began to archive. A restore sets it to the first revision.
   int64_t restored_to = 0;
   std::vector<uint64_t> absent{};         // the IDs of the members that have never started
@@ -127,7 +127,7 @@ struct WriterState {
   friend bool operator==(const WriterState&, const WriterState&) = default;
 };
 
-// For kHistoryPrefix and kRevisionPrefix.
+// For kEpochPrefix and kRevisionPrefix.
 std::string NameWithNumber(std::string_view prefix, uint64_t number);
 std::optional<uint64_t> NumberInName(std::string_view prefix, std::string_view name);
 

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "base/strings.h"
+#include "server/archive/epochs.h"
 #include "server/archive/files.h"
-#include "server/archive/histories.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -43,7 +43,7 @@ absl::Status BeyondRange(std::string_view what, const Timeline& timeline, const 
 RecoveryPlan PlanFrom(const Timeline& timeline, const BaseName& base, raft::Index last) {
   RecoveryPlan plan;
   plan.directory = timeline.directory();
-  plan.history = timeline.history;
+  plan.epoch = timeline.epoch;
   plan.max_learners = timeline.writer.max_learners;
   plan.base = base;
   plan.last = last;
@@ -267,7 +267,7 @@ absl::Status RecoveryPlanner::CheckNoRival(const Timeline& timeline, const Wante
   absl::StatusOr<std::vector<const Timeline*>> all = AllListed();
   if (!all.ok()) return all.status();
   std::erase_if(*all, [&](const Timeline* other) {
-    return (passed_over_ != 0 && other->history == passed_over_) ||
+    return (passed_over_ != 0 && other->epoch == passed_over_) ||
            (wanted.time && other->name.begun > *wanted.time && other != &timeline);
   });
   const std::vector<const Timeline*> choices = ChoicesBeside(timeline, *all);
@@ -295,7 +295,7 @@ absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::Timelines(const std::
   std::vector<const Timeline*> usable;
   std::set<uint64_t> clusters;
   for (const Timeline* timeline : *all) {
-    if ((passed_over_ != 0 && timeline->history == passed_over_) || BeganAfterItsSuccessor(*timeline, *all)) {
+    if ((passed_over_ != 0 && timeline->epoch == passed_over_) || BeganAfterItsSuccessor(*timeline, *all)) {
       std::erase(*names, timeline->name);
       continue;
     }

@@ -31,7 +31,7 @@ struct Wanted {
 
 struct RecoveryPlan {
   std::string directory;  // of the timeline
-  uint64_t history = 0;   // of the timeline; 0: not recorded
+  uint64_t epoch = 0;     // of the timeline; 0: not recorded
   BaseName base;
   std::vector<SegmentName> segments;  // with all entries behind the base that are needed
   std::vector<HashName> hashes;       // of states from the base to the entry `last`
@@ -60,7 +60,7 @@ class RecoveryPlanner {
   // The same for all of AllTimelines.
   absl::StatusOr<std::vector<const Timeline*>> AllListed();
   // Later plans do without the timelines of this history, unless Wanted names one. 0: they use all.
-  void PassOver(uint64_t history) { passed_over_ = history; }
+  void PassOver(uint64_t epoch) { passed_over_ = epoch; }
 
   // Takes note of the result of reading a file. Later plans do without the file if it is unreadable.
   void NoteRead(const std::string& directory, const std::string& file, const absl::Status& read);

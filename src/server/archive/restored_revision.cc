@@ -20,7 +20,7 @@ constexpr WallTime kLongestLookMs = 120'000;
 
 bool Awaits(const Timeline& timeline, uint64_t member_id) {
   const WriterState& writer = timeline.writer;
-  return timeline.history != 0 && writer.restored_to > 0 &&
+  return timeline.epoch != 0 && writer.restored_to > 0 &&
          std::find(writer.absent.begin(), writer.absent.end(), member_id) != writer.absent.end();
 }
 
@@ -56,13 +56,13 @@ absl::StatusOr<std::optional<AwaitingCluster>> FindAwaitingCluster(
   });
   if (last == all->rend() || !Awaits(**last, member_id)) return std::nullopt;
   const Timeline& listed = **last;
-  AwaitingCluster cluster{listed.history, listed.writer.restored_to};
+  AwaitingCluster cluster{listed.epoch, listed.writer.restored_to};
   // The time in `newest` is of another clock, and cannot show that its writer has stopped a moment ago.
   const WallTime limit =
       std::min(listed.writer.sync_interval, kLongestLookMs - kWriterLateMs) + kWriterLateMs;
   Timeline current;
   current.name = listed.name;
-  current.history = listed.history;
+  current.epoch = listed.epoch;
   for (WallTime waited = 0; waited < limit && !cluster.runs; waited += kLookEveryMs) {
     if (absl::Status paused = pause(std::chrono::milliseconds(kLookEveryMs)); !paused.ok()) return paused;
     if (absl::Status read = ReadNewest(planner.target(), current); !read.ok()) return read;

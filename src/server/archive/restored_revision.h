@@ -48,7 +48,7 @@ struct AwaitingCluster {
   // The raise that leads from `revision` to the first one. A store without a write has revision 1, and is raised from 0.
   int64_t RaiseFrom(int64_t revision) const { return first_revision - (revision == 1 ? 0 : revision); }
 
-  uint64_t history = 0;
+  uint64_t epoch = 0;
   int64_t first_revision = 0;
   bool runs = false;  // it was seen to write the archive
 };

@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "server/archive/histories.h"
+#include "server/archive/epochs.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -30,10 +30,10 @@ constexpr WallTime kUsualSyncIntervalMs = 10'000;
 // `rivals`: as from ChoicesBeside.
 bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others,
                 const std::vector<const Timeline*>& rivals, WallTime now) {
-  if (timeline.history != 0 && timeline.history == own.history) return false;
-  if (timeline.history == 0 ? !rivals.empty() : std::ranges::count(rivals, &timeline) > 0) return true;
+  if (timeline.epoch != 0 && timeline.epoch == own.epoch) return false;
+  if (timeline.epoch == 0 ? !rivals.empty() : std::ranges::count(rivals, &timeline) > 0) return true;
   return std::any_of(others.begin(), others.end(), [&](const Timeline& other) {
-    const bool related = &other == &timeline || (timeline.history != 0 && other.history == timeline.history);
+    const bool related = &other == &timeline || (timeline.epoch != 0 && other.epoch == timeline.epoch);
     const WallTime interval =
         other.writer.sync_interval > 0 ? other.writer.sync_interval : kUsualSyncIntervalMs;
     const WallTime silent = now - std::max(other.end(), other.newest ? other.newest->time : 0);
@@ -46,9 +46,9 @@ bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector
 // last write, and may have to be repeated. A timeline that nothing has followed counts with its end.
 WallTime ReplacedAt(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others) {
   const Timeline* last = &timeline;
-  if (timeline.IsOfOtherHistoryThan(own.history)) {
+  if (timeline.IsOfOtherEpochThan(own.epoch)) {
     for (const Timeline& other : others) {
-      if (other.history == timeline.history) last = &other;
+      if (other.epoch == timeline.epoch) last = &other;
     }
   }
   std::optional<WallTime> next;

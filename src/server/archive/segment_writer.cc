@@ -36,7 +36,7 @@ raft::Entry WithoutToken(raft::Entry entry) {
 // `recorded`: what the history's timeline has so far.
 WriterState StateToRecord(const SegmentWriter::Parts& parts, const WriterState& recorded) {
   WriterState state = parts.source.State();
-  if (recorded.history != 0) state.history = recorded.history;
+  if (recorded.epoch != 0) state.epoch = recorded.epoch;
   if (recorded.restored_to != 0) state.restored_to = recorded.restored_to;
   state.sync_interval = ToWallTime(parts.sync_interval);
   return state;
@@ -44,9 +44,9 @@ WriterState StateToRecord(const SegmentWriter::Parts& parts, const WriterState& 
 
 // The name with the history is readable without the key, and a leader of an earlier version leaves it alone.
 absl::Status PutNewest(const SegmentWriter::Parts& parts, const std::string& directory, const Mark& mark,
-                       const WriterState& state, uint64_t recorded_history) {
-  if (state.history != recorded_history) {
-    absl::Status put = PutMarker(parts.target, directory, NameWithNumber(kHistoryPrefix, state.history));
+                       const WriterState& state, uint64_t recorded_epoch) {
+  if (state.epoch != recorded_epoch) {
+    absl::Status put = PutMarker(parts.target, directory, NameWithNumber(kEpochPrefix, state.epoch));
     if (!put.ok()) return put;
   }
   SegmentBuilder file(parts.cluster_id, mark, state);
@@ -63,13 +63,13 @@ struct LastTimelines {
 absl::StatusOr<LastTimelines> FindLastTimelines(const SegmentWriter::Parts& parts) {
   absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(parts.target, parts.cluster_id);
   if (!names.ok()) return names.status();
-  const uint64_t history = parts.source.State().history;
+  const uint64_t epoch = parts.source.State().epoch;
   LastTimelines last;
   while (!names->empty()) {
     absl::StatusOr<Timeline> timeline = ReadTimeline(parts.target, names->back());
     if (!timeline.ok()) return timeline.status();
     names->pop_back();
-    if (timeline->IsOfOtherHistoryThan(history)) {
+    if (timeline->IsOfOtherEpochThan(epoch)) {
       if (!last.other) last.other = *std::move(timeline);
       continue;
     }
@@ -140,19 +140,19 @@ OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const LastTimeline
     timeline.name.begun = std::max({timeline.name.begun, previous->name.begun + 1, previous->end() + 1});
   }
   timeline.writer = parts.source.State();
-  timeline.history = timeline.writer.history;
-  const bool same_history = last.own && timeline.history != 0 && last.own->history == timeline.history;
-  timeline.writer = StateToRecord(parts, same_history ? last.own->writer : WriterState());
+  timeline.epoch = timeline.writer.epoch;
+  const bool same_epoch = last.own && timeline.epoch != 0 && last.own->epoch == timeline.epoch;
+  timeline.writer = StateToRecord(parts, same_epoch ? last.own->writer : WriterState());
   // At once, so that a further restore learns the revision of this one. The mark claims no entry.
   const absl::Status begun =
       PutNewest(parts, timeline.directory(), {0, mark.revision, mark.time}, timeline.writer,
-                /*recorded_history=*/0);
+                /*recorded_epoch=*/0);
   // The writer tries again, and reports the error. A failure here would leave a directory for each attempt.
-  if (!begun.ok()) timeline.history = 0;
+  if (!begun.ok()) timeline.epoch = 0;
   for (const Timeline* previous : before) {
     absl::Status put =
         PutMarker(parts.target, previous->directory(), base::StrCat(kNextPrefix, timeline.directory()));
-    if (!same_history) {
+    if (!same_epoch) {
       put.Update(PutMarker(parts.target, previous->directory(),
                            NameWithNumber(kRevisionPrefix, static_cast<uint64_t>(mark.revision))));
     }
@@ -160,7 +160,7 @@ OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const LastTimeline
     if (!put.ok()) KVD_LOG(kWarn, "cannot record the new timeline in the one before", {"error", put});
   }
   KVD_LOG(kInfo, "beginning a new timeline in the archive", {"archive", parts.target.url()},
-          {"timeline", timeline.directory()}, {"history", base::HexId(timeline.writer.history)},
+          {"timeline", timeline.directory()}, {"history", base::HexId(timeline.writer.epoch)},
           {"index", first});
   return std::make_unique<SegmentWriter>(parts, timeline, mark, first);
 }
@@ -194,7 +194,7 @@ SegmentWriter::SegmentWriter(const Parts& parts, const Timeline& timeline, const
       lacks_marks_(before.index < archived_ || parts.marks.removed() > archived_),
       segment_(std::make_unique<SegmentBuilder>(parts.cluster_id, before)),
       written_at_(parts.clock.Monotonic()) {
-  recorded_.history = timeline.history;
+  recorded_.epoch = timeline.epoch;
   KeepLogFor(parts_.source, archived_);
 }
 
@@ -220,7 +220,7 @@ absl::Status SegmentWriter::Advance(bool flush) {
   now_ = now;
   // A restore of a further member looks at this state, so a change does not wait for the interval.
   const WriterState state = StateToRecord(parts_, recorded_);
-  const bool changed = state.history != recorded_.history || state.absent != recorded_.absent;
+  const bool changed = state.epoch != recorded_.epoch || state.absent != recorded_.absent;
   if (flush || changed || parts_.clock.Monotonic() - written_at_ >= parts_.sync_interval) {
     if (!segment_->empty()) {
       if (absl::Status written = WriteSegment(); !written.ok()) return written;
@@ -283,7 +283,7 @@ absl::Status SegmentWriter::WriteSegment() {
 
 absl::Status SegmentWriter::WriteNewest(const Mark& mark) {
   WriterState state = StateToRecord(parts_, recorded_);
-  if (absl::Status put = PutNewest(parts_, directory_, mark, state, recorded_.history); !put.ok()) return put;
+  if (absl::Status put = PutNewest(parts_, directory_, mark, state, recorded_.epoch); !put.ok()) return put;
   recorded_ = std::move(state);
   ++files_written_;
   written_at_ = parts_.clock.Monotonic();

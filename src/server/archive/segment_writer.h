@@ -52,8 +52,8 @@ class SegmentWriter {
 
   const TimelineName& timeline() const { return timeline_; }
   const std::string& directory() const { return directory_; }
-  uint64_t history() const { return recorded_.history; }  // of the timeline; 0: not known yet
-  raft::Index archived() const { return archived_; }      // the last entry that was written
+  uint64_t epoch() const { return recorded_.epoch; }  // of the timeline; 0: not known yet
+  raft::Index archived() const { return archived_; }  // the last entry that was written
   uint64_t files_written() const { return files_written_; }
   size_t refused_bytes() const { return finished_.size(); }  // of a segment that the target has not taken
   // The bytes of the segments that were written since the last call.

@@ -15,7 +15,7 @@ kvd_part(server bootstrap
     member_network.cc
     member_tls.cc
     own_urls.cc
-    recovery.cc
+    recovery_advice.cc
     replica_start.cc
     srv_cluster.cc
     url_matcher.cc

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/bootstrap/member_network.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
@@ -17,7 +17,7 @@ constexpr size_t kMaxNoticeBytes = 4096;
 
 // The sender of a notice, or of a request of the Raft transport, with its cluster's ID in place of its own.
 absl::StatusOr<Member> CallerOf(const net::HttpRequest& request) {
-  if (request.path == kFounderNoticePath && request.body.size() <= kMaxNoticeBytes) {
+  if (request.path == kInitialMemberNoticePath && request.body.size() <= kMaxNoticeBytes) {
     return MemberFromJson(request.body);
   }
   const absl::StatusOr<uint64_t> cluster_id = ParseHexId(request.Header("x-etcd-cluster-id"));
@@ -32,7 +32,7 @@ absl::StatusOr<Member> CallerOf(const net::HttpRequest& request) {
 
 }  // namespace
 
-void Announcement::Publish(const char* path, FounderState from, const std::string& cluster) {
+void Announcement::Publish(const char* path, InitialMemberState from, const std::string& cluster) {
   door_.RegisterHttp("GET", path, [this, from, cluster](const std::shared_ptr<net::HttpCall>& call) {
     net::HttpResponse response;
     if (state_.load() >= from) {
@@ -74,8 +74,8 @@ absl::StatusOr<std::shared_ptr<Announcement>> Announcement::Create(const Config&
                                       [](const Url& url) { return url.IsUnix(); });
   std::shared_ptr<Announcement> made(
       new Announcement(cluster_id, unix_peers, config.peer_tls.issuer.has_value(), ListenPolicyOf(config)));
-  made->Publish(kWaitingPath, FounderState::kWaiting, cluster);
-  made->Publish(kReadyPath, FounderState::kReady, cluster);
+  made->Publish(kWaitingPath, InitialMemberState::kWaiting, cluster);
+  made->Publish(kReadyPath, InitialMemberState::kReady, cluster);
   made->door_.RegisterHttp("GET", std::string(kObstaclePath),
                            [self = made.get()](const std::shared_ptr<net::HttpCall>& call) {
                              net::HttpResponse response;

@@ -34,7 +34,7 @@ class Announcement final : public Announcer {
                                                               const std::string& cluster,
                                                               uint64_t cluster_id);
 
-  void SetState(FounderState state) override { state_.store(state); }
+  void SetState(InitialMemberState state) override { state_.store(state); }
   void SetObstacle(const std::string& obstacle) override;
   std::vector<std::string> Callers() const override;
 
@@ -45,13 +45,13 @@ class Announcement final : public Announcer {
         has_own_ca_(has_own_ca),
         door_(threads_, {.listen = listen, .max_connections = 64}) {}
 
-  void Publish(const char* path, FounderState from, const std::string& cluster);
+  void Publish(const char* path, InitialMemberState from, const std::string& cluster);
   void NoteCaller(const net::HttpRequest& request);
 
   const uint64_t cluster_id_;  // 0: it notes the members of any cluster
   const bool unix_peers_;      // this member has a peer URL on a Unix domain socket
   const bool has_own_ca_;      // so each caller is of this cluster, whichever founders its file has
-  std::atomic<FounderState> state_{FounderState::kNone};
+  std::atomic<InitialMemberState> state_{InitialMemberState::kNone};
   mutable base::Mutex mutex_;
   std::set<std::string> callers_ ABSL_GUARDED_BY(mutex_);
   std::string obstacle_ ABSL_GUARDED_BY(mutex_);

@@ -17,7 +17,7 @@
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/founding_rules.h"
 #include "server/bootstrap/own_urls.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/bootstrap/replica_start.h"
 #include "server/bootstrap/retry.h"
 #include "server/bootstrap/srv_cluster.h"
@@ -477,16 +477,17 @@ absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnviro
 // --initial-cluster-state=auto.
 absl::StatusOr<BootstrapResult> FormOrJoin(const Config& config, const BootstrapEnvironment& environment,
                                            DataDir& dir) {
-  const UrlsMap founders = StaticMap(config);
+  const UrlsMap initial_members = StaticMap(config);
   // Everything that can be wrong with the settings ends the start before it waits for others.
-  absl::Status usable = founders.contains(config.name) ? CheckMap(config, founders, environment)
-                                                       : CheckDuplicates("initial", founders);
+  absl::Status usable = initial_members.contains(config.name) ? CheckMap(config, initial_members, environment)
+                                                              : CheckDuplicates("initial", initial_members);
   if (!usable.ok()) return usable;
-  const absl::StatusOr<std::vector<Member>> members = MembersOf(founders, config.initial_cluster_token);
+  const absl::StatusOr<std::vector<Member>> members =
+      MembersOf(initial_members, config.initial_cluster_token);
   if (!members.ok()) return members.status();
   const Member* own = ByName(*members, config.name);
-  const absl::StatusOr<std::optional<Admission>> admission =
-      AwaitCluster(config, {founders, IdOfCluster(*members), own == nullptr ? 0 : own->id}, dir, environment);
+  const absl::StatusOr<std::optional<Admission>> admission = AwaitCluster(
+      config, {initial_members, IdOfCluster(*members), own == nullptr ? 0 : own->id}, dir, environment);
   if (!admission.ok()) return admission.status();
   if (!admission->has_value()) return StartNew(config, environment, dir);
   return JoinAs(config, (*admission)->local_id, (*admission)->cluster, environment);

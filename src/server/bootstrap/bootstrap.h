@@ -19,7 +19,7 @@
 #include "absl/status/statusor.h"
 #include "net/dns/dns_client.h"
 #include "server/config/config.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/membership/version.h"
 
 namespace kvd::base {
@@ -59,11 +59,11 @@ struct RemoteCluster {
 struct RemoteMember {
   uint64_t cluster_id = 0;
   uint64_t member_id = 0;
-  uint64_t history = 0;  // 0: unknown
+  uint64_t epoch = 0;  // 0: unknown
 };
 
 // What a member of --initial-cluster without data tells the others, with --initial-cluster-state=auto.
-enum class FounderState {
+enum class InitialMemberState {
   kNone,     // nothing: it knows that the cluster exists
   kWaiting,  // it has no data
   kReady,    // it has no data, and can take its founding ID also after a crash
@@ -77,11 +77,11 @@ struct Announced {
 class Announcer {
  public:
   virtual ~Announcer() = default;
-  virtual void SetState(FounderState state) = 0;
+  virtual void SetState(InitialMemberState state) = 0;
   // What the member waits for, for `kvctl status`.
   virtual void SetObstacle(const std::string& /*obstacle*/) {}
   // The peer URLs of the running members of the cluster that have sent a Raft request or a notice
-  // (server/node/cluster/founder_notices.h) so far.
+  // (server/node/cluster/initial_member_notices.h) so far.
   virtual std::vector<std::string> Callers() const = 0;
 };
 
@@ -95,7 +95,7 @@ struct BootstrapEnvironment {
   std::function<absl::StatusOr<RemoteMember>(const std::string& peer_url, Duration timeout)> fetch_member;
   // The body of one member's response to an empty notice (node/cluster/failover.h). It is empty for a member of etcd.
   std::function<absl::StatusOr<std::string>(const std::vector<std::string>& peer_urls, Duration timeout)>
-      fetch_standing;
+      fetch_status_message;
   // The cluster version that one member reports (GET /version at one of its peer URLs); none if the cluster
   // has not decided it yet. If the member itself is older than kOldestPeerVersion, the member's version.
   std::function<absl::StatusOr<std::optional<Version>>(const std::vector<std::string>& peer_urls,
@@ -164,9 +164,9 @@ class DataDir {
   // Removes the directories that Prepare has created, if they are empty.
   void Undo();
   // Renames the data of a member that was removed from its cluster to "member.removed"
-  // (membership/aside/set_aside.h), so that the next start finds no data. The member must be stopped.
+  // (membership/renamed_data/renames.h), so that the next start finds no data. The member must be stopped.
   // `members`: the remaining ones, which the next start queries.
-  absl::Status SetAside(const std::vector<Member>& members);
+  absl::Status RenameOldData(const std::vector<Member>& members);
   // Ends the member's right to take its founding ID without data. Call it in every start, after the log was created
   // or opened and before the member runs.
   absl::Status EndFounding();

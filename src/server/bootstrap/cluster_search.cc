@@ -16,13 +16,13 @@ constexpr Duration kJoinTimeout = std::chrono::seconds(15);
 
 }  // namespace
 
-ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& founders,
+ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& initial_members,
                              const BootstrapEnvironment& environment)
     : config_(config),
       environment_(environment),
       own_urls_(ToStrings(config.advertise_peer_urls)),
       skipped_(own_urls_.begin(), own_urls_.end()) {
-  for (const auto& [name, urls] : founders) {
+  for (const auto& [name, urls] : initial_members) {
     for (const std::string& url : ToStrings(urls)) {
       // A cluster file keeps the founders that have left, because the cluster's ID follows from them. They may still run the
       // side from before a recovery.

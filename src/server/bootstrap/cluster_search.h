@@ -24,7 +24,8 @@ class ClusterSearch {
     RemoteCluster cluster;
   };
 
-  ClusterSearch(const Config& config, const UrlsMap& founders, const BootstrapEnvironment& environment);
+  ClusterSearch(const Config& config, const UrlsMap& initial_members,
+                const BootstrapEnvironment& environment);
 
   // Adds peer URLs at which a member runs or has run.
   void Learn(const std::vector<std::string>& peer_urls);

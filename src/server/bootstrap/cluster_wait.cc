@@ -13,7 +13,7 @@
 #include "server/bootstrap/cluster_search.h"
 #include "server/bootstrap/founding_record.h"
 #include "server/bootstrap/url_matcher.h"
-#include "server/membership/aside/set_aside.h"
+#include "server/membership/renamed_data/renames.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
@@ -21,7 +21,7 @@ namespace {
 constexpr Duration kAsk = std::chrono::seconds(1);
 constexpr Duration kPause = std::chrono::milliseconds(500);
 // For so many pauses all founders must be without data, and no other member may connect. A running member
-// connects twice a second (node/cluster/founder_notices.h).
+// connects twice a second (node/cluster/initial_member_notices.h).
 constexpr int kQuietRounds = 4;
 constexpr int kRoundsBeforeWarning = 12;
 
@@ -33,9 +33,9 @@ class ClusterWait {
         founding_(founding),
         dir_(dir),
         environment_(environment),
-        cluster_(ToString(founding.founders)),
+        cluster_(ToString(founding.initial_members)),
         record_(config, *environment.fs),
-        search_(config, founding.founders, environment) {}
+        search_(config, founding.initial_members, environment) {}
 
   absl::StatusOr<std::optional<Admission>> Run() {
     if (absl::Status begun = Begin(); !begun.ok()) return begun;
@@ -91,8 +91,8 @@ class ClusterWait {
   void Announce() {
     if (announcer_ == nullptr) return;
     search_.Learn(announcer_->Callers());
-    const FounderState state = ready_ ? FounderState::kReady : FounderState::kWaiting;
-    announcer_->SetState(MayFound() ? state : FounderState::kNone);
+    const InitialMemberState state = ready_ ? InitialMemberState::kReady : InitialMemberState::kWaiting;
+    announcer_->SetState(MayFound() ? state : InitialMemberState::kNone);
   }
 
   absl::StatusOr<Outcome> Round() {
@@ -178,7 +178,7 @@ class ClusterWait {
     std::string silent;
     std::string not_ready;
     size_t others_ready = 0;
-    for (const auto& [name, urls] : founding_.founders) {
+    for (const auto& [name, urls] : founding_.initial_members) {
       if (name == config_.name) continue;
       const absl::StatusOr<Announced> theirs = environment_.fetch_announcement(ToStrings(urls), kAsk);
       if (absl::IsCancelled(theirs.status())) return theirs.status();
@@ -195,7 +195,7 @@ class ClusterWait {
       }
     }
     // A ready majority can give a new ID to a founder that has crashed before it was ready.
-    const bool in_ready_majority = ready_ && 2 * (others_ready + 1) > founding_.founders.size();
+    const bool in_ready_majority = ready_ && 2 * (others_ready + 1) > founding_.initial_members.size();
     if (!silent.empty() && !in_ready_majority) {
       quiet_rounds_ = 0;
       return Outcome{base::StrCat(silent, is_new_->ok() ? "" : "; ", is_new_->message())};
@@ -206,7 +206,7 @@ class ClusterWait {
     }
     if (!is_new_->ok()) return *is_new_;
     // The others found only after this record is on disk, so a crash cannot take the founding ID away.
-    if (!ready_ && founding_.founders.size() > 1) {
+    if (!ready_ && founding_.initial_members.size() > 1) {
       absl::Status saved = dir_.Prepare();
       if (saved.ok()) saved = record_.SetReady(founding_.cluster_id, founding_.local_id);
       if (!saved.ok()) return saved;

@@ -16,7 +16,7 @@ namespace kvd::server::bootstrap_internal {
 
 // The cluster that the members of --initial-cluster found.
 struct Founding {
-  UrlsMap founders;
+  UrlsMap initial_members;
   uint64_t cluster_id = 0;
   uint64_t local_id = 0;  // 0: this member is no founder
 };

@@ -6,8 +6,8 @@
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/founding_record.h"
-#include "server/membership/aside/set_aside.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/renamed_data/renames.h"
 
 namespace kvd::server {
 namespace {
@@ -87,13 +87,12 @@ absl::Status DataDir::EndFounding() {
   return FoundingRecord(config_, fs_).Clear();
 }
 
-absl::Status DataDir::SetAside(const std::vector<Member>& members) {
+absl::Status DataDir::RenameOldData(const std::vector<Member>& members) {
   // Without the file, the next start still queries the members of --initial-cluster.
   if (absl::Status saved = WritePeers(fs_, config_.MemberDir(), members); !saved.ok()) {
     KVD_LOG(kWarn, "cannot save the peer URLs of the remaining members", {"error", saved});
   }
-  if (absl::Status moved = MoveRemovedAside(fs_, config_.data_dir, config_.wal_dir); !moved.ok())
-    return moved;
+  if (absl::Status moved = RenameRemoved(fs_, config_.data_dir, config_.wal_dir); !moved.ok()) return moved;
   KVD_LOG(kInfo, "the data of the removed member are set aside; the next start joins the cluster again",
           {"directory", base::JoinPath(config_.data_dir, file_name::kRemovedMember)});
   return absl::OkStatus();

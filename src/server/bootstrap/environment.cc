@@ -19,7 +19,7 @@
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/sd_notify.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 #include "server/membership/read_replicas.h"
 
 namespace kvd::server {
@@ -95,8 +95,8 @@ absl::StatusOr<RemoteMember> FetchMember(const PeerClient& client, const std::st
   return RemoteMember{report.cluster_id(), report.member_id(), report.details().history()};
 }
 
-absl::StatusOr<std::string> FetchStanding(const PeerClient& client, const std::vector<std::string>& peer_urls,
-                                          Duration timeout) {
+absl::StatusOr<std::string> FetchStatusMessage(const PeerClient& client,
+                                               const std::vector<std::string>& peer_urls, Duration timeout) {
   kvdpb::FailoverRecord notice;
   notice.mutable_standing();
   net::PeerRequest request;
@@ -260,8 +260,8 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
   environment.fetch_member = [peers](const std::string& url, Duration timeout) {
     return FetchMember(peers, url, timeout);
   };
-  environment.fetch_standing = [peers](const std::vector<std::string>& urls, Duration timeout) {
-    return FetchStanding(peers, urls, timeout);
+  environment.fetch_status_message = [peers](const std::vector<std::string>& urls, Duration timeout) {
+    return FetchStatusMessage(peers, urls, timeout);
   };
   environment.fetch_version = [peers](const std::vector<std::string>& urls, Duration timeout) {
     return FetchVersion(peers, urls, timeout);

@@ -6,9 +6,9 @@
 #include "absl/strings/str_split.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/renamed_data/renames.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/config/start_checks.h"
 
 namespace kvd::server {
@@ -70,10 +70,10 @@ absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding
     // With its old ID and no data it could vote twice in one term. A cluster with another ID accepts no such vote.
     return is_same_cluster ? absl::FailedPreconditionError(message) : RefusedUnlessSkipped(config, message);
   }
-  const bool is_founder = is_known && known->id == own.id;
-  if (is_founder && (is_listed || is_same_cluster)) return absl::OkStatus();
+  const bool is_initial_member = is_known && known->id == own.id;
+  if (is_initial_member && (is_listed || is_same_cluster)) return absl::OkStatus();
   // `member add` leaves the name empty. Founders from DNS have none either, but the ID that follows from their URLs.
-  if (is_founder || (is_known && known->name.empty() && config.discovery_srv.empty())) {
+  if (is_initial_member || (is_known && known->name.empty() && config.discovery_srv.empty())) {
     return RefusedUnlessSkipped(
         config,
         base::StrCat(

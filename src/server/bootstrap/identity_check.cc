@@ -11,7 +11,7 @@
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/own_urls.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/config/start_checks.h"
 #include "server/membership/read_replicas.h"
 
@@ -162,7 +162,7 @@ absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const
     if (absl::IsCancelled(other.status())) return other.status();
     // Unrelated stores have the same IDs if they were founded at one address.
     if (!other.ok() || other->cluster_id != own.cluster_id || other->member_id != own.member_id ||
-        (other->history != 0 && own.history != 0 && other->history != own.history))
+        (other->epoch != 0 && own.epoch != 0 && other->epoch != own.epoch))
       continue;
     return UnlessSkipped(config, StartCheck::kMember,
                          absl::FailedPreconditionError(base::StrCat(

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/config/config.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::server {
 

@@ -161,14 +161,14 @@ absl::Status ClusterFile::ListInstead(const Members& today) {
       ParseInitialCluster(settings.try_emplace("initial-cluster", InitialCluster(members)).first->second);
   if (!first.ok()) return first.status();
   // A name is no part of an ID. So a founder that has left gives way to a member that takes its name.
-  UrlsMap founders;
+  UrlsMap initial_members;
   for (const auto& [name, urls] : *first) {
     const bool has_left = !today.contains(name) || today.at(name).PeerUrl() != Join(urls);
     std::string label = has_left && !name.starts_with("former-") ? "former-" + name : name;
-    for (size_t i = 0; i <= first->size() && founders.contains(label); ++i) label += "-";
-    founders[label] = urls;
+    for (size_t i = 0; i <= first->size() && initial_members.contains(label); ++i) label += "-";
+    initial_members[label] = urls;
   }
-  settings["initial-cluster"] = ToString(founders);
+  settings["initial-cluster"] = ToString(initial_members);
   members = today;
   return absl::OkStatus();
 }

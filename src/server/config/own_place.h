@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/config/cluster_file.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::server {
 

@@ -8,7 +8,7 @@ kvd_part(server disk
     etcd_directory.cc
     etcd_members.cc
     force_new_cluster.cc
-    history_state.cc
+    epoch_state.cc
     incoming_files.cc
     inspection.cc
     log_membership.cc

@@ -23,7 +23,7 @@ bool Decode(const std::string& text, DataVersion* out) {
     if (words.size() != 2) return false;
     if (words[0] == "format" && !absl::SimpleAtoi(words[1], &out->format)) return false;
     if (words[0] == "kvd") out->kvd = words[1];
-    if (words[0] == "history") out->history = DecodeHistoryState(words[1]);
+    if (words[0] == "history") out->epoch = DecodeEpochState(words[1]);
     if (words[0] == "restored") out->is_restored = true;
     if (words[0] == "member" && !absl::SimpleHexAtoi(words[1], &out->member_id)) return false;
     if (words[0] == "cluster" && !absl::SimpleHexAtoi(words[1], &out->cluster_id)) return false;
@@ -57,7 +57,7 @@ absl::Status WriteDataVersion(base::FileSystem& fs, const std::string& member_di
   std::string text =
       base::StrCat("format ", version.format, "\nkvd ", version.kvd, "\nmember ",
                    base::HexId(version.member_id), "\ncluster ", base::HexId(version.cluster_id), "\n");
-  if (version.history) base::StrAppend(&text, "history ", EncodeHistoryState(*version.history), "\n");
+  if (version.epoch) base::StrAppend(&text, "history ", EncodeEpochState(*version.epoch), "\n");
   if (version.is_restored) text += "restored yes\n";
   return base::WriteFileAtomically(fs, PathIn(member_dir), text);
 }

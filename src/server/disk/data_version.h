@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "server/membership/history.h"
+#include "server/membership/epoch.h"
 
 namespace kvd::base {
 class FileSystem;
@@ -28,7 +28,7 @@ struct DataVersion {
   std::string kvd;  // version of the program
   uint64_t member_id = 0;
   uint64_t cluster_id = 0;
-  std::optional<HistoryState> history = std::nullopt;
+  std::optional<EpochState> epoch = std::nullopt;
   bool is_restored = false;  // a restore has made the directory, and no member has started on it
   friend bool operator==(const DataVersion&, const DataVersion&) = default;
 };

@@ -12,7 +12,7 @@
 #include "absl/status/status.h"
 #include "raft/types.h"
 #include "server/disk/snapshot_file.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -181,7 +181,7 @@ absl::Status Databases::Remove(std::string_view number) {
   return fs_.RemoveAll(PathOf(number));
 }
 
-absl::Status Databases::SetAside(std::string_view number) {
+absl::Status Databases::RenameOldData(std::string_view number) {
   const absl::StatusOr<bool> exists = fs_.Exists(PathOf(number));
   if (number.empty() || !exists.ok() || !*exists) return exists.status();
   absl::Status status = Remove("damaged");

@@ -76,7 +76,7 @@ class Databases {
   // REQUIRES: no store has the database open.
   absl::Status Remove(std::string_view number);
   // As Remove, but keeps the database as `damaged`, in place of an earlier one.
-  absl::Status SetAside(std::string_view number);
+  absl::Status RenameOldData(std::string_view number);
   // Whether the disk has space for that, and for another snapshot.
   bool HasSpaceToKeep(std::string_view number) const;
   // Removes all databases but the active one and `kept`; none if it is unknown which one was active. For the start

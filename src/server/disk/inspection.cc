@@ -111,9 +111,9 @@ absl::Status Inspection::Run(bool salvage) {
 absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
   const DiskOptions& options = parts_.options;
   // A restored or new directory has the ID of a member that may have run before, but not its log.
-  const std::optional<HistoryState> history = found_.version.value_or(DataVersion()).history;
-  if (!absl::IsDataLoss(found_.unusable) || !found_.has_log || !etcd_database_.empty() || !history ||
-      history->blank || !options.settings.self_repair) {
+  const std::optional<EpochState> epoch = found_.version.value_or(DataVersion()).epoch;
+  if (!absl::IsDataLoss(found_.unusable) || !found_.has_log || !etcd_database_.empty() || !epoch ||
+      epoch->blank || !options.settings.self_repair) {
     return error;
   }
   found_.store.reset();
@@ -146,7 +146,7 @@ absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
 absl::Status Inspection::CheckLogOfRestore() const {
   const DiskOptions& options = parts_.options;
   const DataVersion version = found_.version.value_or(DataVersion());
-  if ((version.history && !version.is_restored) || found_.applied.term > kRestoredTerm ||
+  if ((version.epoch && !version.is_restored) || found_.applied.term > kRestoredTerm ||
       !HasLogElsewhere(options))
     return absl::OkStatus();
   const auto is_as_restored = [this](const std::string& wal_dir) {

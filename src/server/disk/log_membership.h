@@ -13,7 +13,7 @@
 #include "raft/memory_log.h"
 #include "raft/types.h"
 #include "server/disk/database_import.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::server {
 

@@ -10,9 +10,9 @@
 #include "base/log.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
+#include "server/disk/epoch_state.h"
 #include "server/disk/etcd_directory.h"
 #include "server/disk/force_new_cluster.h"
-#include "server/disk/history_state.h"
 #include "server/disk/inspection.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
@@ -165,7 +165,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   state.wal = std::move(*wal);
   state.log = std::make_unique<raft::MemoryLog>();
   if (!entries.empty()) state.log->Append(entries);
-  state.history = FirstHistoryState(state, /*is_restored=*/false);
+  state.epoch = FirstEpochState(state, /*is_restored=*/false);
   if (absl::Status saved = SaveVersion(state, std::nullopt); !saved.ok()) return saved;
   return state;
 }
@@ -270,11 +270,11 @@ absl::Status MemberDisk::Hold() {
 absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
   const std::optional<DataVersion>& version = inspection.found().version;
   State state = std::move(inspected_);
-  if (version.has_value()) state.history = version->history;
+  if (version.has_value()) state.epoch = version->epoch;
   absl::Status status = OpenDatabase(inspection, state);
   if (status.ok() && options_.force_new_cluster && forced_after_) {
     // The new history comes first, so that a changed log never meets the members of the old one.
-    state.history = ForcedHistoryState(state, options_.seed, *forced_after_);
+    state.epoch = ForcedEpochState(state, options_.seed, *forced_after_);
     status = SaveVersion(state, version);
   }
   if (status.ok()) status = OpenLog(inspection, state);
@@ -282,7 +282,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
   // activated first and the marker then lost, the log would seem to lack entries.
   if (status.ok()) status = Activate(inspection, *state.store);
   if (!status.ok()) return status;
-  if (!state.history.has_value()) state.history = FirstHistoryState(state, version && version->is_restored);
+  if (!state.epoch.has_value()) state.epoch = FirstEpochState(state, version && version->is_restored);
   status =
       options_.force_new_cluster ? AppendAsCommitted(std::move(forced_), state) : SaveVersion(state, version);
   if (!status.ok()) return status;
@@ -306,7 +306,7 @@ absl::Status MemberDisk::OpenDatabase(Inspection& inspection, State& state) {
             found.unusable.ok() ? "the database is missing; building it again from the log, which is whole"
                                 : "the database is damaged; building it again from the log, which is whole",
             {"path", options_.backend_dir}, {"entries", state.log->size()}, {"error", found.unusable});
-    if (absl::Status kept = databases_.SetAside(databases_.active()); !kept.ok()) return kept;
+    if (absl::Status kept = databases_.RenameOldData(databases_.active()); !kept.ok()) return kept;
     absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.CreateFirst();
     if (store.ok()) state.store = *std::move(store);
     return store.status();
@@ -434,17 +434,17 @@ absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<Dat
   version_.kvd = options_.program_version;
   version_.member_id = state.member_id;
   version_.cluster_id = state.cluster_id;
-  version_.history = state.history;
+  version_.epoch = state.epoch;
   if (found == version_) return absl::OkStatus();
   return WriteDataVersion(fs_, options_.member_dir, version_);
 }
 
-absl::Status MemberDisk::SaveHistory(const HistoryState& history) {
+absl::Status MemberDisk::SaveEpoch(const EpochState& epoch) {
   // An entry of the log has named the history.
   if (const auto& barrier = databases_.log_barrier()) {
     if (absl::Status synced = barrier->Pass(); !synced.ok()) return synced;
   }
-  version_.history = history;
+  version_.epoch = epoch;
   return WriteDataVersion(fs_, options_.member_dir, version_);
 }
 

@@ -29,7 +29,7 @@
 #include "server/disk/disk_options.h"
 #include "server/disk/received_snapshots.h"
 #include "server/disk/snapshot_files.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::base {
 class Executor;
@@ -59,9 +59,9 @@ class MemberDisk {
     std::unique_ptr<storage::Store> store;
     std::unique_ptr<raft::MemoryLog> log;
     raft::HardState hard;
-    raft::ConfState conf_state;           // at the index that the store has applied
-    std::optional<HistoryState> history;  // nothing: the data are those of etcd or of an earlier version
-    bool is_new = false;                  // Create has made the directory
+    raft::ConfState conf_state;       // at the index that the store has applied
+    std::optional<EpochState> epoch;  // nothing: the data are those of etcd or of an earlier version
+    bool is_new = false;              // Create has made the directory
     // Why the database does not open. If not empty, `store` has no data, and is at the marker of the log.
     std::string unusable;
     bool may_open_later = false;  // `unusable` is an I/O error that can pass
@@ -119,7 +119,7 @@ class MemberDisk {
   void AddForcedEntry(std::string data);
   // With force_new_cluster: the generation of the new history also exceeds that of this one. Nothing: the member keeps
   // its history.
-  void ForceHistoryAfter(std::optional<uint64_t> history) { forced_after_ = history; }
+  void ForceEpochAfter(std::optional<uint64_t> epoch) { forced_after_ = epoch; }
   // Opens the directory, and repairs it where that loses nothing: a missing database is built again if the
   // log holds all entries from the first one on. If etcd has written the directory, takes over its data.
   // Calls Inspect if the caller has not. Errors: those of Inspect, after which nothing has changed; those of writing.
@@ -139,7 +139,7 @@ class MemberDisk {
   // --- While the member runs ---
 
   // Stores the state of the history durably. One call at a time. Errors: those of the file system.
-  absl::Status SaveHistory(const HistoryState& history);
+  absl::Status SaveEpoch(const EpochState& epoch);
   // The free bytes of the volume with the database.
   absl::StatusOr<uint64_t> DatabaseFreeBytes() const;
   // The smaller of that and the free bytes of the volume with the log.

@@ -150,7 +150,7 @@ void ReceivedSnapshots::RemoveUnused(raft::Index applied) {
   }
   for (const std::string& number : numbers) {
     const bool keep = number == to_keep && databases_.HasSpaceToKeep(number);
-    status.Update(keep ? databases_.SetAside(number) : databases_.Remove(number));
+    status.Update(keep ? databases_.RenameOldData(number) : databases_.Remove(number));
   }
   if (!status.ok()) {
     KVD_LOG(kWarn, "an old database was not removed; the next start removes it", {"error", status});

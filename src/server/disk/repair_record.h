@@ -16,7 +16,7 @@
 #include "absl/status/status.h"
 #include "base/clock.h"
 #include "server/disk/disk_options.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/membership/peers_file.h"
 
 namespace kvd::base {

@@ -11,8 +11,8 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
 #include "server/gate/local_token.h"
-#include "server/node/duties.h"
 #include "server/node/node.h"
+#include "server/node/shared_settings.h"
 #include "server/node/unapplied_auth.h"
 #include "server/replica/permission.h"
 #include "server/requests/kv_requests.h"
@@ -250,12 +250,12 @@ bool Gate::IsShortOfSpace() const {
 }
 
 KeyRetention Gate::RememberRetention() {
-  return node_.duties().Remember(
+  return node_.shared_settings().Remember(
       options_.compaction_limit == nullptr ? KeyRetention() : options_.compaction_limit->TakeStated());
 }
 
 void Gate::RecallRetention(const KeyRetention& saved) {
-  node_.duties().Recall(saved);
+  node_.shared_settings().Recall(saved);
 }
 
 void Gate::CompactIfDue(size_t bytes) {
@@ -264,7 +264,7 @@ void Gate::CompactIfDue(size_t bytes) {
   uncompacted_bytes_ = 0;
   int64_t kept = options_.keep_revisions;
   bool compacts_for_space = node_.options().settings.no_space_compaction;
-  for (const kvdpb::Duties& voter : node_.duties().OfOthers()) {
+  for (const kvdpb::Duties& voter : node_.shared_settings().OfOthers()) {
     if (voter.keep_time() > 0) return;  // only the AutoCompactor knows the age of revisions
     compacts_for_space &= voter.compacts_for_space();
     kept = std::max<int64_t>(kept, voter.keep_revisions());

@@ -116,7 +116,7 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   status.term = raft.term;
   status.commit_index = raft.commit;
   status.applied_index = node_.replica().applier().applied_index();
-  status.history = node_.history().id();
+  status.epoch = node_.epoch().id();
   status.is_learner = node_.own_membership().is_learner();
   status.size_bytes = node_.store().size_bytes();
   status.max_size_bytes = node_.space().max_db_size();

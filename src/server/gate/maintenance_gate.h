@@ -37,7 +37,7 @@ struct MemberStatus {
   uint64_t term = 0;
   uint64_t commit_index = 0;
   uint64_t applied_index = 0;
-  uint64_t history = 0;  // 0: not known yet
+  uint64_t epoch = 0;  // 0: not known yet
   bool is_learner = false;
   // Of the database.
   uint64_t size_bytes = 0;

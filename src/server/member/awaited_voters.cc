@@ -32,31 +32,31 @@ size_t AwaitedVoters::InSettings(const std::vector<Member>& members, size_t had)
   return had >= 3 ? std::min(had, listed) : listed;
 }
 
-std::optional<size_t> AwaitedVoters::ReadRecord(uint64_t history) const {
+std::optional<size_t> AwaitedVoters::ReadRecord(uint64_t epoch) const {
   const std::string text =
       base::ReadFile(fs_, base::JoinPath(config_.MemberDir(), file_name::kAwaited)).value_or("");
-  const std::string start = base::HexId(history) + " ";
+  const std::string start = base::HexId(epoch) + " ";
   size_t awaited = 0;
   if (!text.starts_with(start) || !absl::SimpleAtoi(text.substr(start.size()), &awaited)) return std::nullopt;
   return awaited;
 }
 
-void AwaitedVoters::WriteRecord(uint64_t history, size_t awaited) {
+void AwaitedVoters::WriteRecord(uint64_t epoch, size_t awaited) {
   const absl::Status written =
       base::WriteFileAtomically(fs_, base::JoinPath(config_.MemberDir(), file_name::kAwaited),
-                                base::StrCat(base::HexId(history), " ", awaited, "\n"));
+                                base::StrCat(base::HexId(epoch), " ", awaited, "\n"));
   if (!written.ok()) KVD_LOG(kWarn, "cannot record how many voters the cluster awaits", {"error", written});
 }
 
-bool AwaitedVoters::Update(const std::vector<Member>& members, uint64_t history, size_t had) {
+bool AwaitedVoters::Update(const std::vector<Member>& members, uint64_t epoch, size_t had) {
   const auto voters = static_cast<size_t>(std::ranges::count(members, false, &Member::is_learner));
-  const std::optional<size_t> recorded = had > 1 ? ReadRecord(history) : std::nullopt;
+  const std::optional<size_t> recorded = had > 1 ? ReadRecord(epoch) : std::nullopt;
   const size_t expected =
       JoinsByItself() ? InSettings(members, had) : recorded.value_or(voters == 1 ? had : 0);
   const size_t awaited = voters >= expected ? 0 : expected;
   // Without a record, a later start without `auto` would begin to wait again.
   if (had > 1 && recorded != awaited && !config_.library.is_open && (!JoinsByItself() || awaited == 0))
-    WriteRecord(history, awaited);
+    WriteRecord(epoch, awaited);
   count_ = awaited;
   is_known_ = JoinsByItself() || had > 0;
   return awaited == 0;

@@ -17,7 +17,7 @@
 
 #include "base/file_system.h"
 #include "server/config/config.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::server {
 
@@ -26,15 +26,15 @@ class AwaitedVoters {
   AwaitedVoters(const Config& config, base::FileSystem& fs);
 
   // `had`: the voters before the last recovery; 0 if unknown. Returns whether all are back.
-  bool Update(const std::vector<Member>& members, uint64_t history, size_t had);
+  bool Update(const std::vector<Member>& members, uint64_t epoch, size_t had);
   // 0 once it has seen that many. Nothing if the member does not know how many there should be.
   std::optional<size_t> count() const;
   bool JoinsByItself() const;
 
  private:
   size_t InSettings(const std::vector<Member>& members, size_t had) const;
-  std::optional<size_t> ReadRecord(uint64_t history) const;
-  void WriteRecord(uint64_t history, size_t awaited);
+  std::optional<size_t> ReadRecord(uint64_t epoch) const;
+  void WriteRecord(uint64_t epoch, size_t awaited);
 
   const Config& config_;
   base::FileSystem& fs_;

@@ -15,10 +15,10 @@
 #include "server/disk/backup_reader.h"
 #include "server/disk/log_records.h"
 #include "server/node/cluster/failover.h"
-#include "server/node/duties.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
+#include "server/node/shared_settings.h"
 #include "storage/store.h"
 #include "wal/entry_index.h"
 
@@ -76,8 +76,8 @@ class NodeLog final : public LogSource {
   bool votes() const override { return !node_.cluster().View()->IsLocalLearner(); }
 
   OtherWriters other_writers() const override {
-    OtherWriters others{.incomplete = node_.duties().AwaitsVoter()};
-    for (const kvdpb::Duties& voter : node_.duties().OfOthers()) {
+    OtherWriters others{.incomplete = node_.shared_settings().AwaitsVoter()};
+    for (const kvdpb::Duties& voter : node_.shared_settings().OfOthers()) {
       if (!voter.has_target()) continue;
       (voter.has_key() ? others.some_with_key : others.some_without_key) = true;
       others.retentions.emplace_back(voter.archive_retention());
@@ -89,12 +89,12 @@ class NodeLog final : public LogSource {
   uint64_t differences() const override { return node_.integrity().stats().changes; }
   archive::WriterState State() const override {
     archive::WriterState state;
-    state.history = node_.history().id();
+    state.epoch = node_.epoch().id();
     state.restored_to = compacted_at_start_;
     const Succession succession = node_.failover().succession();
     const std::set<uint64_t> superseded = SupersededIn(succession);
     state.superseded.assign(superseded.rbegin(), superseded.rend());
-    if (succession.history() == state.history) state.recovered_at = succession.revision();
+    if (succession.history() == state.epoch) state.recovered_at = succession.revision();
     state.restored_from = succession.source_revision();
     state.max_learners = node_.options().settings.max_learners;
     // A restored member has its name before it starts.
@@ -251,7 +251,7 @@ struct BackupWriter::Impl {
 BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
                            base::Executor& executor, BeforeWait before_wait)
     : impl_(std::make_unique<Impl>(config, node, std::move(target), executor, std::move(before_wait))) {
-  node.duties().SetArchive(
+  node.shared_settings().SetArchive(
       {.key_id = impl_->target->key_id(),
        .writer = [this] { return static_cast<kvdpb::Duties::Writer>(impl_->archiver.ability()); },
        .error = [this] { return impl_->archiver.error(); },

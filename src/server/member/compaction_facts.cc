@@ -4,23 +4,23 @@
 #include <vector>
 
 #include "kvdpb/usage.pb.h"
-#include "server/node/duties.h"
 #include "server/node/node.h"
+#include "server/node/shared_settings.h"
 #include "storage/store.h"
 
 namespace kvd::server {
 
 AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
   using Role = AutoCompactor::Facts::Role;
-  const Duties& duties = node.duties();
-  AutoCompactor::Facts facts{.stated = duties.Stated(),
+  const SharedSettings& shared_settings = node.shared_settings();
+  AutoCompactor::Facts facts{.stated = shared_settings.Stated(),
                              .revision = node.store().current_revision(),
                              .compact_revision = node.store().compact_revision(),
                              .is_embedded = is_embedded};
   const bool is_ready = node.service().phase() != ServicePhase::kStarting &&
-                        !node.own_membership().is_learner() && !duties.AwaitsVoter();
-  std::vector<kvdpb::Duties> voters = duties.OfOthers();
-  voters.push_back(duties.Own());
+                        !node.own_membership().is_learner() && !shared_settings.AwaitsVoter();
+  std::vector<kvdpb::Duties> voters = shared_settings.OfOthers();
+  voters.push_back(shared_settings.Own());
   if (is_ready && node.replica().is_leader()) {
     facts.role = Role::kLeader;
   } else if (is_ready && node.replica().has_leader() &&
@@ -36,7 +36,7 @@ AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
     facts.compacts_for_space &= voter.compacts_for_space();
   }
   facts.history_fills_space = facts.compacts_for_space && node.has_no_space() &&
-                              node.space().HistoryFillsSpace(duties.LowestQuota().value_or(0));
+                              node.space().HistoryFillsSpace(shared_settings.LowestQuota().value_or(0));
   if (facts.role == Role::kLeader && facts.stated.is_set()) {
     const kvdpb::LimitsResponse all =
         node.limits().Report([](const WriteLimit& limit) { return limit.max_bytes > 0; });

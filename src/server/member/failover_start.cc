@@ -3,24 +3,24 @@
 #include "absl/strings/str_join.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/config/start_checks.h"
-#include "server/disk/history_state.h"
+#include "server/disk/epoch_state.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
-#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
-#include "server/recovery/meeting.h"
+#include "server/membership/renamed_data/renames.h"
 #include "server/recovery/quorum_search.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/recovered_member.h"
+#include "server/recovery/split_brain.h"
 #include "server/replica/offline_machine.h"
 #include "wal/wal.h"
 
 namespace kvd::server {
 namespace {
 
-std::string AsideDir(const Config& config) {
+std::string RenamedDir(const Config& config) {
   return base::JoinPath(config.data_dir, file_name::kRemovedMember);
 }
 
@@ -29,19 +29,19 @@ bool ForcesCopy(const Config& config) {
 }
 
 std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& record) {
-  Past past;
-  past.Add(record);
-  past.peer_urls.insert(record.old_urls().begin(), record.old_urls().end());
-  for (const Url& url : config.library.join) past.peer_urls.insert(url.ToString());
-  for (const Url& url : config.advertise_peer_urls) past.peer_urls.erase(url.ToString());
-  return past.peer_urls;
+  Ancestry ancestry;
+  ancestry.Add(record);
+  ancestry.peer_urls.insert(record.old_urls().begin(), record.old_urls().end());
+  for (const Url& url : config.library.join) ancestry.peer_urls.insert(url.ToString());
+  for (const Url& url : config.advertise_peer_urls) ancestry.peer_urls.erase(url.ToString());
+  return ancestry.peer_urls;
 }
 
 // Closes `state`, and returns the record with the last revision of the old history. The new state takes a log index that
 // no entry has, so each member joins by a snapshot, which has the record of the recovery.
-absl::StatusOr<FailoverRecord> EndOldHistory(const Config& config, base::FileSystem& fs,
-                                             MemberDisk::State state, raft::Index committed, const Past& past,
-                                             archive::WallTime now) {
+absl::StatusOr<FailoverRecord> EndOldEpoch(const Config& config, base::FileSystem& fs,
+                                           MemberDisk::State state, raft::Index committed,
+                                           const Ancestry& ancestry, archive::WallTime now) {
   storage::Store& store = *state.store;
   base::ThreadExecutor apply("apply"), background("background");
   OfflineMachine machine(std::move(state.store), {apply, background}, config.max_learners);
@@ -68,7 +68,7 @@ absl::StatusOr<FailoverRecord> EndOldHistory(const Config& config, base::FileSys
   } else {
     machine.Change([](storage::ApplyBatch& batch) { batch.Compact(batch.revision()); });
     const absl::StatusOr<int64_t> raised =
-        RevisionAfter(std::max(past.revision, store.current_revision()), now);
+        RevisionAfter(std::max(ancestry.revision, store.current_revision()), now);
     if (!raised.ok()) return raised.status();
     if (store.damage().empty()) store.RaiseRevisionOnDisk(*raised - store.current_revision());
   }
@@ -88,18 +88,19 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   if (!state.ok()) return state;
   const Succession earlier = SuccessionIn(*state->store, state->cluster_id);
   const std::vector<std::string> known_at = KnownPeerUrls(disk, state->member_id);
-  const Past past = PastOfFailover(config, state->cluster_id, chosen, earlier, known_at,
-                                   disk.options().peer_urls.empty() ? known_at : disk.options().peer_urls);
+  const Ancestry ancestry =
+      AncestryOfFailover(config, state->cluster_id, chosen, earlier, known_at,
+                         disk.options().peer_urls.empty() ? known_at : disk.options().peer_urls);
   const absl::StatusOr<FailoverRecord> record =
-      EndOldHistory(config, disk.file_system(), *std::move(state), committed, past, now);
+      EndOldEpoch(config, disk.file_system(), *std::move(state), committed, ancestry, now);
   if (!record.ok()) return record.status();
-  disk.ForceHistoryAfter(HighestHistory(past));
+  disk.ForceEpochAfter(HighestEpoch(ancestry));
   state = disk.Open();
   if (!state.ok()) return state;
 
   storage::Store& store = *state->store;
   const Succession succession = SuccessionOfFailover(
-      past, *record, earlier, state->history.value_or(HistoryState()).id, store.current_revision());
+      ancestry, *record, earlier, state->epoch.value_or(EpochState()).id, store.current_revision());
   storage::ApplyBatch batch = store.BeginApply();
   batch.PutTable(storage::Table::kCluster, kSuccessionKey, succession.SerializeAsString());
   if (!batch.Commit(store.applied()) || !store.TryFlush())
@@ -125,7 +126,7 @@ absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs) {
 }
 
 absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs) {
-  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, AsideDir(config));
+  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, RenamedDir(config));
   if (!record.ok()) return record.status();
   const Urls urls = PhaseOf(*record) == FailoverPhase::kRejoining
                         ? ParseUrls(std::vector<std::string>(record->successor_urls().begin(),
@@ -143,7 +144,7 @@ absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs) {
 
 std::string CommandToJoin(const Config& config, base::FileSystem& fs) {
   const FailoverRecord record = ReadFailover(fs, config.MemberDir()).value_or(FailoverRecord());
-  if (!HasGivenWay(record)) return RecoverCommand(config, ReadPeers(fs, config.MemberDir()), 0);
+  if (!HasShutDown(record)) return RecoverCommand(config, ReadPeers(fs, config.MemberDir()), 0);
   Member other;
   other.client_urls.assign(record.standing().client_urls().begin(), record.standing().client_urls().end());
   return RecoverCommand(config, {other}, 0);
@@ -152,11 +153,11 @@ std::string CommandToJoin(const Config& config, base::FileSystem& fs) {
 std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t cluster_id,
                            const std::vector<Member>& members, const BootstrapEnvironment& environment) {
   const std::set<std::string> met(record.successor_urls().begin(), record.successor_urls().end());
-  Past past{.peer_urls = UrlsToAsk(config, record)};
-  past.Add(members);
-  std::erase_if(past.peer_urls, [&met](const std::string& url) { return met.contains(url); });
+  Ancestry ancestry{.peer_urls = UrlsToAsk(config, record)};
+  ancestry.Add(members);
+  std::erase_if(ancestry.peer_urls, [&met](const std::string& url) { return met.contains(url); });
   std::string url;
-  for (const std::set<std::string>& urls : {met, past.peer_urls}) {
+  for (const std::set<std::string>& urls : {met, ancestry.peer_urls}) {
     if (url.empty() && environment.fetch_cluster)
       url = FindQuorum(config, cluster_id, urls, environment).value_or("");
   }
@@ -169,8 +170,7 @@ std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t
     record.clear_successor_urls();
     record.add_successor_urls(url);
     // The count was made for the side that this member has met.
-    if (environment.fetch_member(url, kTimeout).value_or(RemoteMember()).history !=
-        record.standing().history())
+    if (environment.fetch_member(url, kTimeout).value_or(RemoteMember()).epoch != record.standing().history())
       record.clear_own_revisions();
   }
   return base::StrCat(FailoverMessage(record), "; to join it: `", RecoverCommand(config, running, 0), "`");
@@ -183,8 +183,8 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
   const std::string marker = MemberPath(config.data_dir, file_name::kForced);
   const absl::StatusOr<bool> was_forced = disk.file_system().Exists(marker);
   if (!record.ok() || !was_forced.ok()) return record.ok() ? was_forced.status() : record.status();
-  const uint64_t history = version.history.value_or(HistoryState()).id;
-  const bool has_others = HasGivenWay(*record) || disk.known_members().size() > 1;
+  const uint64_t epoch = version.epoch.value_or(EpochState()).id;
+  const bool has_others = HasShutDown(*record) || disk.known_members().size() > 1;
   absl::Status fits;
   if (*was_forced && has_others) {
     fits = absl::FailedPreconditionError(
@@ -193,20 +193,20 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
         "To force this start, delete the file " +
         marker);
   } else if (*was_forced) {
-    disk.ForceHistoryAfter(std::nullopt);
+    disk.ForceEpochAfter(std::nullopt);
     return std::nullopt;
   }
   failover_event::Chosen chosen{
       .own = {}, .members = disk.known_members(), .own_id = state.member_id, .is_forced = true};
-  chosen.own.set_history(history != 0 ? history : NewestHistoryIn(store));
+  chosen.own.set_history(epoch != 0 ? epoch : NewestEpochIn(store));
   // Restored data have the history of their backup, but the restore may have raised their revision.
-  if (history != 0) chosen.own.set_revision(store.current_revision());
+  if (epoch != 0) chosen.own.set_revision(store.current_revision());
   *chosen.own.mutable_succession() = SuccessionIn(store, state.cluster_id);
-  Past past{.peer_urls = UrlsToAsk(config, *record)};
-  past.Add(chosen.members);
-  past.Add(chosen.own.succession());
+  Ancestry ancestry{.peer_urls = UrlsToAsk(config, *record)};
+  ancestry.Add(chosen.members);
+  ancestry.Add(chosen.own.succession());
   const absl::StatusOr<std::string> url =
-      fits.ok() ? FindQuorum(config, state.cluster_id, past.peer_urls, environment) : "";
+      fits.ok() ? FindQuorum(config, state.cluster_id, ancestry.peer_urls, environment) : "";
   if (!url.ok()) return url.status();
   if (!url->empty()) {
     // Otherwise a service manager would repeat the start until the others are briefly down.
@@ -227,21 +227,21 @@ absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& ow
                                     const BootstrapEnvironment& environment) {
   kvdpb::Standing ours;
   ours.set_cluster_id(own.cluster_id);
-  ours.set_history(own.history);
+  ours.set_history(own.epoch);
   *ours.mutable_succession() = succession;
   std::vector<std::string> other_side;
   std::set<std::string> may_be_own;  // members of etcd give no standing
   for (const Member& member : members) {
-    if (own.history == 0 || member.id == own.member_id || member.is_learner) continue;
+    if (own.epoch == 0 || member.id == own.member_id || member.is_learner) continue;
     const absl::StatusOr<std::string> body =
-        environment.fetch_standing(member.peer_urls, std::chrono::seconds(1));
+        environment.fetch_status_message(member.peer_urls, std::chrono::seconds(1));
     if (absl::IsCancelled(body.status())) return body.status();
     FailoverRecord message;
     if (!body.ok() || !message.ParseFromString(*body)) continue;
     const kvdpb::Standing& other = message.standing();
-    if (other.history() == own.history && other.has_leader()) return absl::OkStatus();
+    if (other.history() == own.epoch && other.has_leader()) return absl::OkStatus();
     if (BarsStart(ours, other)) other_side = member.peer_urls;
-    if (other.history() == own.history || !message.has_standing())
+    if (other.history() == own.epoch || !message.has_standing())
       may_be_own.insert(member.peer_urls.begin(), member.peer_urls.end());
   }
   if (other_side.empty()) return absl::OkStatus();
@@ -259,8 +259,8 @@ absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& ow
           RecoverCommand(config, theirs.value_or(RemoteCluster()).members, 0), "`")));
 }
 
-absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
-                                        const BootstrapEnvironment& environment) {
+absl::Status CheckFirstStartOfRecoveredMember(const Config& config, uint64_t cluster_id, bool is_alone,
+                                              const BootstrapEnvironment& environment) {
   absl::StatusOr<FailoverRecord> record = ReadFailover(*environment.fs, config.MemberDir());
   if (!record.ok() || !AwaitsFirstService(*record) || IsSkipped(config, StartCheck::kLeader))
     return record.status();
@@ -273,7 +273,7 @@ absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_i
                                        ? ""
                                        : "the take-back was cancelled, because the other side runs: ";
   return absl::FailedPreconditionError(
-      HasGivenWay(*record)
+      HasShutDown(*record)
           ? of_take_back + WhyItStaysDown(config, *record, cluster_id, {}, environment)
           : base::StrCat("the failover was cancelled, because the member at ", *url,
                          " has a quorum. The data of this member are unchanged; start it again"));
@@ -299,7 +299,7 @@ absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, Member
 }
 
 absl::Status FinishFailover(const Config& config, base::FileSystem& fs, bool is_failover) {
-  absl::Status rejoined = RecordEvent(fs, AsideDir(config), failover_event::Rejoined{}).status();
+  absl::Status rejoined = RecordEvent(fs, RenamedDir(config), failover_event::Rejoined{}).status();
   if (!rejoined.ok() || is_failover) return rejoined;
   const std::string path = MemberPath(config.data_dir, file_name::kForced);
   const absl::StatusOr<bool> was_forced = fs.Exists(path);
@@ -309,17 +309,17 @@ absl::Status FinishFailover(const Config& config, base::FileSystem& fs, bool is_
   return removed.ok() ? fs.SyncDir(config.MemberDir()) : removed;
 }
 
-absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
-                              const std::vector<Member>& members) {
+absl::Status RenameDataToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
+                                const std::vector<Member>& members) {
   const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, config.MemberDir());
   if (!record.ok()) return record.status();
-  if (PhaseOf(*record) == FailoverPhase::kRejoining) return DataDir(config, fs).SetAside({});
+  if (PhaseOf(*record) == FailoverPhase::kRejoining) return DataDir(config, fs).RenameOldData({});
   // The successor also calls it removed, but it may have the only copy of some writes.
-  if (HasGivenWay(*record)) return absl::OkStatus();
+  if (HasShutDown(*record)) return absl::OkStatus();
   if (was_removed && config.HasClusterFile())
     return base::WriteFileAtomically(fs, MemberPath(config.data_dir, file_name::kRemoved), "");
   return was_removed && (config.initial_cluster_state == ClusterState::kAuto || !config.library.join.empty())
-             ? DataDir(config, fs).SetAside(members)
+             ? DataDir(config, fs).RenameOldData(members)
              : absl::OkStatus();
 }
 

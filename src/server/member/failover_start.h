@@ -47,8 +47,8 @@ absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& ow
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
 // recovery, also on the disk. `is_alone`: the data have no other member any more. Errors:
 // also kFailedPrecondition and kCancelled.
-absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
-                                        const BootstrapEnvironment& environment);
+absl::Status CheckFirstStartOfRecoveredMember(const Config& config, uint64_t cluster_id, bool is_alone,
+                                              const BootstrapEnvironment& environment);
 // Opens the data of any member. For a chosen one it also applies the whole log, raises revision and term unless it was
 // forced, and records whom the member supersedes. It can be repeated after a crash. `committed`: the commit index
 // that PlanForcedStart has seen in this start, or 0. Errors: also as for MemberDisk::Open.
@@ -60,7 +60,7 @@ absl::Status FinishFailover(const Config& config, base::FileSystem& fs, bool is_
 
 // After a stop: sets the data aside if the next start is to join again. A removed member with a cluster file keeps
 // them instead, and gets the empty file member/removed, which bars its start. `members`: the last known ones.
-absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
-                              const std::vector<Member>& members);
+absl::Status RenameDataToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
+                                const std::vector<Member>& members);
 
 }  // namespace kvd::server

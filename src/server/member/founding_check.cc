@@ -8,16 +8,16 @@
 #include "server/archive/catalogue.h"
 #include "server/config/start_checks.h"
 #include "server/member/backup_writer.h"
-#include "server/membership/aside/set_aside.h"
+#include "server/membership/renamed_data/renames.h"
 
 namespace kvd::server {
 
-absl::Status CheckNoDataAside(const Config& config, base::FileSystem& fs) {
+absl::Status CheckNoRenamedData(const Config& config, base::FileSystem& fs) {
   for (const std::string& name : fs.List(config.data_dir).value_or(std::vector<std::string>())) {
     // A member that has left on purpose may begin a store of its own.
-    if (ReasonOfName(name).value_or(AsideReason::kRemoved) == AsideReason::kRemoved) continue;
+    if (ReasonOfName(name).value_or(RenameReason::kRemoved) == RenameReason::kRemoved) continue;
     const std::string path = base::JoinPath(config.data_dir, name);
-    const bool is_link = IsLinkToDataAside(fs, path);
+    const bool is_link = IsLinkToRenamedData(fs, path);
     return absl::FailedPreconditionError(base::StrCat(
         path, is_link ? " shows that this member is to join a cluster" : " has the data of a cluster",
         ", so no empty cluster is founded. ",

@@ -13,7 +13,7 @@
 namespace kvd::server {
 
 // Errors: kFailedPrecondition if a restore or the recipe for a lost disk has left data in the data directory.
-absl::Status CheckNoDataAside(const Config& config, base::FileSystem& fs);
+absl::Status CheckNoRenamedData(const Config& config, base::FileSystem& fs);
 
 // Errors: kFailedPrecondition, with the commands that help, if the archive has the data of any cluster, unless the cluster with
 // this ID awaits the first start of this member. A target that cannot be listed gives only a warning, because no start

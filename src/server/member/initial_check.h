@@ -11,7 +11,7 @@
 #include "absl/status/status.h"
 #include "base/clock.h"
 #include "net/tls/tls_context.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::net {
 class Routes;

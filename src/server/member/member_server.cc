@@ -20,7 +20,7 @@
 #include "net/peer/peer_transport.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/own_urls.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/gate/gate.h"
 #include "server/member/awaited_voters.h"
 #include "server/member/backup_writer.h"
@@ -140,7 +140,7 @@ void MemberServer::Impl::AwaitVoters() {
   // A recovery that kvd 0.6 has stored has no ancestors. That release did not ask for voters without `auto`,
   // and an upgrade must not begin to.
   const bool counts = succession.ancestors_size() > 0 || awaited_voters.JoinsByItself();
-  const bool are_back = awaited_voters.Update(node->cluster().View()->Members(), node->history().id(),
+  const bool are_back = awaited_voters.Update(node->cluster().View()->Members(), node->epoch().id(),
                                               counts ? static_cast<size_t>(succession.voters()) : 0);
   if (!are_back) threads.background.PostAfter(std::chrono::seconds(1), [this] { AwaitVoters(); });
 }
@@ -204,7 +204,7 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
       why = absl::AbortedError(message + "; no damage is known, and a new start applies the log again");
       break;
     case Node::End::kLostLog:
-    case Node::End::kOtherHistory:
+    case Node::End::kOtherEpoch:
       why = absl::FailedPreconditionError(
           absl::StrCat(message, "; to join them: `", CommandToJoin(config, fs), "`"));
       break;
@@ -531,7 +531,7 @@ bool MemberServer::Stop() {
   impl_.reset();
   // The path of a displaced directory has other data, or none.
   if (!may_rejoin || absl::IsFailedPrecondition(files->CheckHeld())) return true;
-  if (absl::Status moved = SetAsideToRejoin(config, base::PosixFileSystem(), was_removed, members);
+  if (absl::Status moved = RenameDataToRejoin(config, base::PosixFileSystem(), was_removed, members);
       !moved.ok()) {
     KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});
   }

@@ -12,7 +12,7 @@
 #include "base/mutant.h"
 #include "server/bootstrap/founding_rules.h"
 #include "server/bootstrap/member_network.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/config/start_checks.h"
 #include "server/disk/data_version.h"
 #include "server/disk/lost_log_marker.h"
@@ -22,9 +22,9 @@
 #include "server/member/founding_check.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
-#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/renamed_data/renames.h"
 #include "server/node/snapshot_checks.h"
 #include "server/restore/staged_directory.h"
 #include "storage/store.h"
@@ -71,7 +71,7 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
         ". If this member took over in the last failover, rename that file. If another did, join it: `",
         RecoverCommand(config, {}, 0), "`"));
   }
-  if (HasGivenWay(*record))
+  if (HasShutDown(*record))
     return absl::FailedPreconditionError(
         WhyItStaysDown(config, *record, state.cluster_id, members, environment));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
@@ -120,7 +120,8 @@ absl::Status CheckNoMemberRuns(const Config& config, base::FileSystem& fs) {
 }
 
 absl::StatusOr<Config> FinishInterruptedMoves(const Config& config, base::FileSystem& fs) {
-  if (absl::Status moved = FinishRemovedAside(fs, config.data_dir, config.wal_dir); !moved.ok()) return moved;
+  if (absl::Status moved = FinishRenamingRemoved(fs, config.data_dir, config.wal_dir); !moved.ok())
+    return moved;
   return AfterFailover(config, fs);
 }
 
@@ -187,8 +188,8 @@ absl::StatusOr<MemberStart::Plan> MemberStart::PlanRestart(const MemberDisk::Sta
     if (!barred.ok()) return barred;
     return plan;
   }
-  const bool is_successor = AwaitsFirstService(*failover);
-  for (const Url& url : members.size() == 1 && !is_successor ? config_.library.join : Urls()) {
+  const bool is_recovered = AwaitsFirstService(*failover);
+  for (const Url& url : members.size() == 1 && !is_recovered ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =
         environment_.fetch_cluster({url.ToString()}, std::chrono::seconds(1));
     // Stores that began without a port have equal IDs, so only the URLs tell.
@@ -207,7 +208,7 @@ absl::StatusOr<MemberStart::Plan> MemberStart::PlanRestart(const MemberDisk::Sta
   const DataVersion version = ReadDataVersion(disk_.file_system(), config_.MemberDir())
                                   .value_or(std::nullopt)
                                   .value_or(DataVersion());
-  const RemoteMember own{state.cluster_id, state.member_id, version.history.value_or(HistoryState()).id};
+  const RemoteMember own{state.cluster_id, state.member_id, version.epoch.value_or(EpochState()).id};
   absl::Status status =
       config_.force_new_cluster ? absl::OkStatus() : CheckIsNoClone(config_, own, members, environment_);
   if (status.ok() && disk_.has_etcd_files() && !config_.force_new_cluster) {
@@ -233,10 +234,11 @@ absl::StatusOr<MemberStart::Plan> MemberStart::PlanRestart(const MemberDisk::Sta
     plan.committed_before_force = state.hard.commit;
   }
   if (plan.forced) return plan;
-  status = is_successor || config_.force_new_cluster
-               ? CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_)
-               : CheckNoOtherSideServes(config_, own, SuccessionIn(**store, state.cluster_id), members,
-                                        environment_);
+  status =
+      is_recovered || config_.force_new_cluster
+          ? CheckFirstStartOfRecoveredMember(config_, state.cluster_id, members.size() == 1, environment_)
+          : CheckNoOtherSideServes(config_, own, SuccessionIn(**store, state.cluster_id), members,
+                                   environment_);
   if (!status.ok()) return status;
   return plan;
 }
@@ -288,7 +290,7 @@ absl::StatusOr<MemberStart::Facts> MemberStart::Inspect() {
     environment_.fs = &disk_.file_system();
     environment_.check_founding = [this](uint64_t cluster, uint64_t member) {
       const absl::Status is_new = CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
-      return is_new.ok() ? CheckNoDataAside(config_, disk_.file_system()) : is_new;
+      return is_new.ok() ? CheckNoRenamedData(config_, disk_.file_system()) : is_new;
     };
   }
 
@@ -430,7 +432,7 @@ absl::Status MemberStart::Finish(const Plan& plan) {
   OldData(config_.data_dir, config_.WalDir(), !config_.wal_dir.empty(), disk_.file_system())
       .Finish()
       .IgnoreError();
-  RemoveLinksToDataAside(disk_.file_system(), config_.data_dir);
+  RemoveLinksToRenamedData(disk_.file_system(), config_.data_dir);
   return disk_.MoveEtcdFilesAway();
 }
 

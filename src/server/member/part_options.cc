@@ -67,9 +67,9 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.keep_revisions = config.auto_compaction_revisions;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
-  if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());
-  node.founders.token = config.library.token;
-  node.founders.is_open = config.library.is_open || (members_join && config.HasClusterFile());
+  if (members_join) node.initial_members.members = InitialMembers(config).value_or(std::vector<Member>());
+  node.initial_members.token = config.library.token;
+  node.initial_members.is_open = config.library.is_open || (members_join && config.HasClusterFile());
   node.lease_checkpoints = config.features.lease_checkpoint;
   node.leaves_without_space = !config.library.is_embedded;
   node.auto_promote_learners = config.auto_promote_learners || members_join;

@@ -1,13 +1,13 @@
 kvd_part(server membership
   SOURCES
-    aside/old_data.cc
-    aside/set_aside.cc
-    aside/shell_commands.cc
+    renamed_data/old_data.cc
+    renamed_data/renames.cc
+    renamed_data/shell_commands.cc
     cluster.cc
-    history.cc
+    epoch.cc
     json.cc
-    founders.cc
-    member.cc
+    initial_members.cc
+    member_entry.cc
     read_replicas.cc
     second_voter.cc
     v2_store.cc

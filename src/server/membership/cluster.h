@@ -21,7 +21,7 @@
 #include "absl/types/span.h"
 #include "base/mutex.h"
 #include "common/errors/error.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/membership/version.h"
 
 namespace kvd::server {

@@ -13,7 +13,7 @@ namespace file_name {
 
 inline constexpr std::string_view kMember = "member";
 inline constexpr std::string_view kStagedMember = "member.unfinished";  // while a restore builds it
-// membership/aside/old_data.h. Also in a --wal-dir.
+// membership/renamed_data/old_data.h. Also in a --wal-dir.
 inline constexpr std::string_view kBeforeRestore = "before-restore-";  // and a number
 inline constexpr std::string_view kBeforeUnfinishedRestore = "before-restore-unfinished";
 // In kMember.

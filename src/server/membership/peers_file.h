@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/membership/member_files.h"
 
 namespace kvd::server {

@@ -11,7 +11,7 @@ namespace kvd::server {
 
 inline constexpr int64_t kReservedIds = int64_t{0x6b76642d}
                                         << 32;  // also of marks (replica/comparison_mark.h)
-inline constexpr int64_t kHistoryLeases = kReservedIds | 0x68000000;  // "h" and the generation (history.h)
+inline constexpr int64_t kEpochLeases = kReservedIds | 0x68000000;  // "h" and the generation (epoch.h)
 inline constexpr int64_t kApplyLevelLeases =
     kReservedIds | 0x6c760000;  // "lv" and the level (replica/apply_level.h)
 // "t" and a number. No lease has these IDs; they carry values in a log entry (lease/lease_entry.h).

@@ -3,8 +3,8 @@ kvd_part(server node
     cluster/cluster_version.cc
     cluster/departure.cc
     cluster/failover.cc
-    cluster/founder_notices.cc
-    cluster/history_keeper.cc
+    cluster/initial_member_notices.cc
+    cluster/epoch_keeper.cc
     cluster/join_requests.cc
     cluster/membership_changes.cc
     cluster/own_membership.cc
@@ -29,10 +29,10 @@ kvd_part(server node
     leadership/leader_hold.cc
     leadership/leader_message.cc
     leadership/leadership.cc
-    leadership/successor.cc
+    leadership/next_leader.cc
     disk_watch.cc
     lease_forwarder.cc
-    duties.cc
+    shared_settings.cc
     lease_keeper.cc
     lease_wire.cc
     log_trimmer.cc

@@ -117,7 +117,7 @@ bool DiskWatch::IsAttachedAgain() {
   const std::optional<DataVersion> found = ReadDataVersion(fs, options.member_dir).value_or(std::nullopt);
   if (!found || found->is_restored || found->member_id != node_.member_id() ||
       found->cluster_id != node_.cluster_id() ||
-      found->history.value_or(HistoryState()).id != node_.history().id() ||
+      found->epoch.value_or(EpochState()).id != node_.epoch().id() ||
       !wal::Wal::Exists(fs, options.wal_dir).value_or(false) || !fs.Exists(active).value_or(false))
     return false;
   // While the held files can be read, those at the path are a copy of them.

@@ -12,13 +12,13 @@
 #include "server/disk/lost_log_marker.h"
 #include "server/membership/member_files.h"
 #include "server/node/disk_watch.h"
-#include "server/node/duties.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/leadership/handover.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
 #include "server/node/problems.h"
+#include "server/node/shared_settings.h"
 #include "server/node/v2_guard.h"
 #include "server/replica/fence.h"
 #include "storage/store.h"
@@ -154,8 +154,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   store_->AddObserver(*limits_);
   store_->SetLeaseBinder(&lessor_.binder());
   const raft::Index log_start = state.log->FirstIndex();
-  HistoryKeeper::Options history{
-      .state = state.history.value_or(HistoryState()),
+  EpochKeeper::Options epoch{
+      .state = state.epoch.value_or(EpochState()),
       .committed = state.hard.commit,
       .published = PublishedInLog(*state.log, raft::Index(store_->applied().index)),
       .seed = options_.seed,
@@ -164,13 +164,13 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                         .Exists(base::JoinPath(disk.options().member_dir, file_name::kEtcdBefore))
                         .value_or(false),
       .alarm_ends = [this] { return space_->HasOutdatedAlarm(); }};
-  const bool is_restored = history.state.blank && history.state.origin != 0 && log_start > 1;
+  const bool is_restored = epoch.state.blank && epoch.state.origin != 0 && log_start > 1;
   transport_ =
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
   replica_ = MakeReplica(disk, state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
   voter_reports_ = std::make_unique<VoterReports>(*this, network);
-  duties_ = std::make_unique<Duties>(*this, network, *voter_reports_);
+  shared_settings_ = std::make_unique<SharedSettings>(*this, network, *voter_reports_);
   handover_ = std::make_unique<Handover>(*this, network, *voter_reports_);
 
   members_ = std::make_unique<MembershipChanges>(
@@ -189,18 +189,18 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       *this, network, disk.file_system(), disk.options().member_dir, [this](const FailoverRecord& record) {
         const bool restarts =
             PhaseOf(record) == FailoverPhase::kChosen || PhaseOf(record) == FailoverPhase::kRejoining;
-        events_.on_end(restarts ? End::kFailover : End::kOtherHistory, FailoverMessage(record));
+        events_.on_end(restarts ? End::kFailover : End::kOtherEpoch, FailoverMessage(record));
       });
   joins_ = std::make_unique<JoinRequests>(
-      options_.founders, cluster_, network, *access_, *members_, *failover_, auth_,
+      options_.initial_members, cluster_, network, *access_, *members_, *failover_, auth_,
       executors.passwords != nullptr ? *executors.passwords : executors.lists);
-  founder_notices_ =
-      std::make_unique<FounderNotices>(options_.founders, cluster_, network, executors.background);
+  initial_member_notices_ = std::make_unique<InitialMemberNotices>(options_.initial_members, cluster_,
+                                                                   network, executors.background);
   leases_ = std::make_unique<LeaseKeeper>(
       LeaseKeeper::Options{.request_timeout = options_.RequestTimeout(),
                            .election_timeout = options_.ElectionTimeout(),
                            .applied_term = raft::Term(store_->applied().term),
-                           .is_recovered = [this] { return history_->is_unpublished(); }},
+                           .is_recovered = [this] { return epoch_->is_unpublished(); }},
       lessor_, *access_, executors.consensus, executors.apply, executors.background, executors.lists);
   log_trimmer_ = std::make_unique<LogTrimmer>(
       LogTrimmer::Options{
@@ -226,33 +226,33 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   snapshots_ =
       std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
                                          replica_->driver(), *access_, network, executors);
-  history_ = std::make_unique<HistoryKeeper>(
-      std::move(history),
-      HistoryKeeper::Events{.save = [&disk](const HistoryState& saved) { return disk.SaveHistory(saved); },
-                            .on_settled = [this] { own_membership_->Publish(); },
-                            .on_failed = EndWith(End::kOtherHistory)},
-      HistoryKeeper::Parts{.store = *store_,
-                           .members = cluster_,
-                           .alarms = alarms_,
-                           .lessor = lessor_,
-                           .cluster = *access_,
-                           .background = executors_.background});
+  epoch_ = std::make_unique<EpochKeeper>(
+      std::move(epoch),
+      EpochKeeper::Events{.save = [&disk](const EpochState& saved) { return disk.SaveEpoch(saved); },
+                          .on_settled = [this] { own_membership_->Publish(); },
+                          .on_failed = EndWith(End::kOtherEpoch)},
+      EpochKeeper::Parts{.store = *store_,
+                         .members = cluster_,
+                         .alarms = alarms_,
+                         .lessor = lessor_,
+                         .cluster = *access_,
+                         .background = executors_.background});
   own_membership_ = std::make_unique<OwnMembership>(
       OwnMembership::Options{
           .name = options_.name,
           .client_urls = options_.client_urls,
           .election_timeout = options_.ElectionTimeout(),
-          .may_publish = [this] { return history_->may_publish() && !failover_->is_tentative(); }},
+          .may_publish = [this] { return epoch_->may_publish() && !failover_->is_tentative(); }},
       OwnMembership::Events{.on_ready = [this] { OnCaughtUp(); },
                             .on_removed =
                                 [this, is_restored] {
                                   // Its ID is that of a founder, which the members that are not restored yet may have removed.
-                                  if (!is_restored || history_->may_publish())
+                                  if (!is_restored || epoch_->may_publish())
                                     return events_.on_end(End::kRemoved, "");
-                                  events_.on_end(End::kOtherHistory,
+                                  events_.on_end(End::kOtherEpoch,
                                                  "this member was restored, but the other members were not");
                                 },
-                            .on_failed = EndWith(End::kOtherHistory),
+                            .on_failed = EndWith(End::kOtherEpoch),
                             .on_leaving = [this] { members_->departure().OnRemoved(); }},
       cluster_, network, *access_, executors.apply, executors.background);
   disk_watch_ = std::make_unique<DiskWatch>(
@@ -282,7 +282,7 @@ Node::~Node() = default;
 void Node::MakeLeadership() {
   LeaderHealth health;
   health.flaw = [this]() -> std::string_view {
-    return duties_->KnowsBetterWriter() ? "it cannot write the archive" : service_->condition().flaw;
+    return shared_settings_->KnowsBetterWriter() ? "it cannot write the archive" : service_->condition().flaw;
   };
   health.data_in_doubt = [this] {
     return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
@@ -290,7 +290,7 @@ void Node::MakeLeadership() {
   };
   leadership_ = std::make_unique<Leadership>(
       options_.settings, options_.ElectionTimeout(), std::move(health),
-      [this](uint64_t voter) { return duties_->WritesAsWell(voter); },
+      [this](uint64_t voter) { return shared_settings_->WritesAsWell(voter); },
       LeaderCandidacy::Parts{cluster_, *replica_, network_, *access_, executors_.background});
 }
 
@@ -442,20 +442,20 @@ void Node::Housekeep() {
   if (!disk_watch_->Check()) return;
   space_->Check();
   // The alarm of one member stops the writes of all.
-  limits_->SetCapacity(std::min(space_->capacity(), duties_->LowestQuota().value_or(UINT64_MAX)));
+  limits_->SetCapacity(std::min(space_->capacity(), shared_settings_->LowestQuota().value_or(UINT64_MAX)));
   hub_->NoteLags();
   repair_->Check();
   snapshots_->RemoveAbandoned();
   // The other parts would act on a state that is empty or half applied.
   if (replica_->applier().halted()) return;
   role_->Check(own_membership_->ready());
-  history_->Check(own_membership_->ready());
+  epoch_->Check(own_membership_->ready());
   failover_->Check();
   own_membership_->Publish();
   version_->CheckMembers();
   if (!role_->enabled()) version_->CheckLeader();
   members_->PromoteLearners();
-  founder_notices_->Send();
+  initial_member_notices_->Send();
   integrity_->Check();
   leadership_->Check();
   members_->CheckSecondVoter();
@@ -469,7 +469,7 @@ void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
       // The version goes first: a voter that joins a cluster without a version could not start, and the
       // cluster might need its vote.
       version_->CheckMembers();
-      history_->Check(/*ready=*/false);
+      epoch_->Check(/*ready=*/false);
       failover_->Check();
       own_membership_->Publish();
     });
@@ -519,11 +519,11 @@ base::Nanos Node::time_without_leader() const {
 }
 
 std::string Node::GreetingFor(uint64_t peer) {
-  return history_->GreetingFor(peer) + role_->GreetingFor(peer);
+  return epoch_->GreetingFor(peer) + role_->GreetingFor(peer);
 }
 
 absl::Status Node::OnGreeting(uint64_t peer, std::string_view greeting) {
-  const absl::Status related = history_->OnGreeting(peer, greeting);
+  const absl::Status related = epoch_->OnGreeting(peer, greeting);
   return related.ok() ? role_->OnGreeting(peer, greeting) : related;
 }
 

@@ -46,8 +46,8 @@
 #include "server/lease/lessor.h"
 #include "server/membership/cluster.h"
 #include "server/node/cluster/cluster_version.h"
-#include "server/node/cluster/founder_notices.h"
-#include "server/node/cluster/history_keeper.h"
+#include "server/node/cluster/epoch_keeper.h"
+#include "server/node/cluster/initial_member_notices.h"
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/cluster/own_membership.h"
 #include "server/node/cluster/read_replica_role.h"
@@ -70,7 +70,7 @@
 namespace kvd::server {
 
 class DiskWatch;
-class Duties;
+class SharedSettings;
 class Handover;
 class Leadership;
 class V2Guard;
@@ -83,11 +83,11 @@ class Node final : public PeerReceiver, public HeaderSource {
     // A sync of the log has failed. The process must stop at once: nothing that the node still
     // does may reach a client or another member.
     kDiskFailed,
-    kIoError,       // any other one that has not passed; the next start applies the log again
-    kLostLog,       // it lacks entries that it has acknowledged, so it could vote twice in a term
-    kOtherHistory,  // its data are not those of the others' cluster
-    kFailover,      // its next start takes over, or joins the member that has
-    kUnfit,         // its flags or its version do not suit the cluster
+    kIoError,     // any other one that has not passed; the next start applies the log again
+    kLostLog,     // it lacks entries that it has acknowledged, so it could vote twice in a term
+    kOtherEpoch,  // its data are not those of the others' cluster
+    kFailover,    // its next start takes over, or joins the member that has
+    kUnfit,       // its flags or its version do not suit the cluster
   };
   // Called on one of the node's executors.
   struct Events {
@@ -127,11 +127,11 @@ class Node final : public PeerReceiver, public HeaderSource {
   Leadership& leadership() { return *leadership_; }
   const Leadership& leadership() const { return *leadership_; }
   Handover& handover() { return *handover_; }
-  Duties& duties() const { return *duties_; }
+  SharedSettings& shared_settings() const { return *shared_settings_; }
   SpaceGuard& space() { return *space_; }
   const SpaceGuard& space() const { return *space_; }
   const ClusterVersion& version() const { return *version_; }
-  const HistoryKeeper& history() const { return *history_; }
+  const EpochKeeper& epoch() const { return *epoch_; }
   const OwnMembership& own_membership() const { return *own_membership_; }
   const ReadReplicaRole& role() const { return *role_; }
   storage::Store& store() { return *store_; }
@@ -224,13 +224,13 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<Access> access_;
   std::unique_ptr<VoterReports> voter_reports_;
-  std::unique_ptr<Duties> duties_;
+  std::unique_ptr<SharedSettings> shared_settings_;
   std::unique_ptr<Handover> handover_;
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<ReadReplicaRole> role_;
   std::unique_ptr<Failover> failover_;
   std::unique_ptr<JoinRequests> joins_;
-  std::unique_ptr<FounderNotices> founder_notices_;
+  std::unique_ptr<InitialMemberNotices> initial_member_notices_;
   std::unique_ptr<LeaseKeeper> leases_;
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;
@@ -238,7 +238,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<Integrity> integrity_;
   std::unique_ptr<Leadership> leadership_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
-  std::unique_ptr<HistoryKeeper> history_;
+  std::unique_ptr<EpochKeeper> epoch_;
   std::unique_ptr<OwnMembership> own_membership_;
   std::unique_ptr<V2Guard> v2_guard_;
   std::unique_ptr<DiskWatch> disk_watch_;

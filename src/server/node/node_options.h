@@ -8,7 +8,7 @@
 
 #include "base/executor.h"
 #include "server/config/settings.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 #include "server/replica/apply_level.h"
 
 namespace kvd::base {
@@ -71,12 +71,12 @@ struct NodeOptions {
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore
   // Between two comparisons of the members' hashes of compactions; 0: none.
   base::Nanos compact_hash_check_interval{0};
-  bool leaves_without_space = true;     // false: its clients cannot turn to another member
-  bool auto_promote_learners = false;   // as soon as they have caught up with the leader
-  Founders founders = {};               // if not empty, members may add themselves (join_requests.h)
-  uint64_t seed = 0;                    // of the election timeouts
-  raft::TraceSink* trace = nullptr;     // receives the events of the consensus core; borrowed
-  int apply_level = kNewestApplyLevel;  // lower for a member of an older version in a test (apply_level.h)
+  bool leaves_without_space = true;        // false: its clients cannot turn to another member
+  bool auto_promote_learners = false;      // as soon as they have caught up with the leader
+  InitialMemberList initial_members = {};  // if not empty, members may add themselves (join_requests.h)
+  uint64_t seed = 0;                       // of the election timeouts
+  raft::TraceSink* trace = nullptr;        // receives the events of the consensus core; borrowed
+  int apply_level = kNewestApplyLevel;     // lower for a member of an older version in a test (apply_level.h)
   NodeLimits limits = {};
   base::MemoryBudget* memory = nullptr;  // of requests and answers; borrowed. Null: no limit
 

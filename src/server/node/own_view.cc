@@ -43,7 +43,7 @@ health::MemberFacts ViewOfMember(const Node& node, const PeerNetwork& network, c
   status.set_version(report ? std::string(kEtcdVersion) : ApiVersionOfEtcd(view));
   if (report && report->has_details()) {
     facts.Take(report->details());
-    facts.history = report->details().history();
+    facts.epoch = report->details().history();
     status.set_leader(report->details().leader());
   }
   return facts;
@@ -86,7 +86,7 @@ health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network,
     return !member.is_learner && member.status && member.status->leader() != 0;
   });
   if (!is_led) facts.read_error = ErrorText(Error::kNoLeader);
-  if (node.history().refused_members() > 0) facts.refuser = node.member_id();
+  if (node.epoch().refused_members() > 0) facts.refuser = node.member_id();
   return facts;
 }
 

@@ -14,12 +14,12 @@
 #include "kvdpb/care.pb.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
-#include "server/node/duties.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/own_view.h"
 #include "server/node/peers/peer_paths.h"
+#include "server/node/shared_settings.h"
 
 namespace kvd::server {
 namespace {
@@ -115,8 +115,8 @@ void Problems::OfPeers(const Add& add) const {
             "knowing the other, is a copy, or has begun empty"),
         std::string(kHowToEndASide));
   }
-  if (node_.duties().StopsArchive()) {
-    const kvdpb::Duties own = node_.duties().Own();
+  if (node_.shared_settings().StopsArchive()) {
+    const kvdpb::Duties own = node_.shared_settings().Own();
     const std::string cause = !own.has_target()             ? "it has no --backup-to"
                               : own.archive_error().empty() ? "the target does not respond"
                                                             : own.archive_error();
@@ -126,11 +126,11 @@ void Problems::OfPeers(const Add& add) const {
             : "Give all members the same --backup-to and --backup-encryption-key-file. Another key, or none, "
               "needs "
               "a new target.");
-  } else if (node_.duties().LeaderNeglectsArchive()) {
+  } else if (node_.shared_settings().LeaderNeglectsArchive()) {
     add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
         "A voter with --backup-to takes over once it reaches all voters. `kvctl move-leader` does not wait "
         "for that.");
-  } else if (node_.duties().HasOnlyTarget()) {
+  } else if (node_.shared_settings().HasOnlyTarget()) {
     add("archiveStopped", "has --backup-to, but no voter has, so nobody writes the backup archive",
         "Give all members the same --backup-to.");
   }
@@ -171,7 +171,7 @@ void Problems::Collect(bool with_verdict, std::function<void(const kvdpb::Proble
   std::erase_if(others, [&](const Member& member) {
     // A member of another history is not active, and belongs into the verdict.
     const bool may_respond =
-        network_.ActiveSince(member.id) || (with_verdict && node_.history().refused_members() > 0);
+        network_.ActiveSince(member.id) || (with_verdict && node_.epoch().refused_members() > 0);
     return member.id == node_.member_id() || !may_respond;
   });
   const auto round = std::make_shared<Round>();

@@ -10,10 +10,10 @@
 #include "server/membership/version.h"
 #include "server/node/cluster/silent_peers.h"
 #include "server/node/disk_watch.h"
-#include "server/node/duties.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/leadership/handover.h"
 #include "server/node/node.h"
+#include "server/node/shared_settings.h"
 #include "server/node/unapplied_auth.h"
 #include "server/node/v2_guard.h"
 #include "server/replica/fence.h"
@@ -110,13 +110,13 @@ kvdpb::Report ServiceState::Describe() const {
   report.set_fitness(now.fitness);
   kvdpb::Details& details = *report.mutable_details();
   details.set_release(std::string(KvdVersion()));
-  details.set_history(node_.history().id());
+  details.set_history(node_.epoch().id());
   details.set_leader(node_.replica().driver().leader());
   // Above its quota, a read replica raises no alarm that would show it.
   details.set_takes_writes(now.takes_writes && !(node_.role().enabled() && node_.space().WouldExceed(0)));
   details.set_log_works(now.log_works);
   details.set_misses_leader(!now.leader_failure.empty());
-  *details.mutable_duties() = node_.duties().Own();
+  *details.mutable_duties() = node_.shared_settings().Own();
   return report;
 }
 

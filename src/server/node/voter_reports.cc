@@ -61,8 +61,8 @@ void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::Sta
   };
   if (std::optional<kvdpb::Report> report = node_.service().Decode(id, response)) {
     // The index of another history says nothing about this member, and its members cannot take over its clients.
-    const uint64_t history = report->details().history(), own = node_.history().id();
-    const bool is_related = history == 0 || own == 0 || history == own;
+    const uint64_t epoch = report->details().history(), own = node_.epoch().id();
+    const bool is_related = epoch == 0 || own == 0 || epoch == own;
     take(is_related ? report->applied_index() : 0, report->fitness(), is_related && report->serves());
     voter.report = std::make_shared<const kvdpb::Report>(*std::move(report));
   } else if (response.ok() && response->status == 404) {

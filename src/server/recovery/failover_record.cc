@@ -97,8 +97,8 @@ bool Rejoins(const kvdpb::Standing& own, const Succession& theirs) {
          (kept == theirs.ancestors().end() || own.revision() <= kept->last());
 }
 
-void Apply(const failover_event::GaveWay& event, FailoverRecord& record) {
-  if (HasGivenWay(record) || PhaseOf(record) == kChosen) return;
+void Apply(const failover_event::ShutDown& event, FailoverRecord& record) {
+  if (HasShutDown(record) || PhaseOf(record) == kChosen) return;
   kvdpb::Standing own = event.own;
   const kvdpb::Standing& other = event.other;
   record.set_state(Rejoins(own, other.succession()) ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
@@ -131,7 +131,7 @@ FailoverPhase PhaseOf(const FailoverRecord& record) {
     case FailoverRecord::PENDING:
       return kChosen;
     case FailoverRecord::SUCCESSOR:
-      return record.is_tentative() ? kUnserved : kSuccessor;
+      return record.is_tentative() ? kUnserved : kRecovered;
     case FailoverRecord::REJOINS:
       return kRejoining;
     default:
@@ -139,7 +139,7 @@ FailoverPhase PhaseOf(const FailoverRecord& record) {
   }
 }
 
-bool HasGivenWay(const FailoverRecord& record) {
+bool HasShutDown(const FailoverRecord& record) {
   return PhaseOf(record) == kCancelled || PhaseOf(record) == kStopped || PhaseOf(record) == kRejoining;
 }
 

@@ -3,8 +3,8 @@
 //   kOrdinary --Chosen--> kChosen --Opened--> kUnserved --Confirmed--> kSuccessor
 //   kOrdinary --Restored--> kUnserved, or kSuccessor for a restore on each machine
 //   kChosen --QuorumFound--> the phase before, or kCancelled once the data have no other member
-//   kUnserved --QuorumFound, GaveWay--> kCancelled
-//   kOrdinary, kSuccessor --GaveWay--> kStopped or kRejoining --Rejoined--> kStopped
+//   kUnserved --QuorumFound, ShutDown--> kCancelled
+//   kOrdinary, kSuccessor --ShutDown--> kStopped or kRejoining --Rejoined--> kStopped
 //   kStopped, kRejoining --Forced--> kOrdinary
 //
 // Chosen leads from each phase to kChosen. Other events leave the phase as it is.
@@ -21,7 +21,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/file_system.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/recovery/succession.h"
 
 namespace kvd::server {
@@ -30,13 +30,13 @@ enum class FailoverPhase {
   kOrdinary,
   kChosen,     // the next start begins a new history with the data of this member
   kUnserved,   // that history has begun, but the old cluster may still have a quorum
-  kSuccessor,  // it has served
+  kRecovered,  // it has served
   kCancelled,  // it has given way before it served
   kStopped,    // the member has given way, and does not start
   kRejoining,  // the same, but it sets its data aside and joins the successor
 };
 FailoverPhase PhaseOf(const FailoverRecord& record);
-bool HasGivenWay(const FailoverRecord& record);
+bool HasShutDown(const FailoverRecord& record);
 // In kChosen and kUnserved.
 bool AwaitsFirstService(const FailoverRecord& record);
 // Whether the data come from a recovery or a restore of this member, also if it has given way since.
@@ -74,7 +74,7 @@ struct Opened {
 // A start with --force-new-cluster that is no recovery.
 struct Forced {};
 struct Confirmed {};
-struct GaveWay {
+struct ShutDown {
   kvdpb::Standing own;  // after its last write
   kvdpb::Standing other;
   // In its log; they may have been acknowledged. Nothing if its database is not to be trusted.
@@ -87,7 +87,7 @@ struct Rejoined {};
 using FailoverEvent =
     std::variant<failover_event::Chosen, failover_event::LogApplied, failover_event::Restored,
                  failover_event::QuorumFound, failover_event::Opened, failover_event::Forced,
-                 failover_event::Confirmed, failover_event::GaveWay, failover_event::Rejoined>;
+                 failover_event::Confirmed, failover_event::ShutDown, failover_event::Rejoined>;
 FailoverRecord After(FailoverRecord record, const FailoverEvent& event);
 
 // Why a member with this record exits, and what only its data have.

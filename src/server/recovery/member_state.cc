@@ -8,7 +8,7 @@ absl::StatusOr<archive::RecoveryPlan> PlanForMember(archive::RecoveryPlanner& pl
                                                     const archive::Wanted& wanted,
                                                     const std::optional<archive::AwaitingCluster>& awaiting) {
   if (awaiting && awaiting->runs) {
-    planner.PassOver(awaiting->history);
+    planner.PassOver(awaiting->epoch);
     absl::StatusOr<archive::RecoveryPlan> plan = planner.Plan(wanted);
     planner.PassOver(0);
     if (plan.ok()) return plan;
@@ -29,7 +29,7 @@ absl::StatusOr<MemberState> RecoverForMember(archive::RecoveryPlanner& planner,
     return MemberState{*std::move(recovered), *raise};
   };
   if (awaiting && awaiting->runs) {
-    planner.PassOver(awaiting->history);
+    planner.PassOver(awaiting->epoch);
     absl::StatusOr<MemberState> state = attempt();
     planner.PassOver(0);
     if (state.ok() && state->raise.joins) return state;

@@ -13,7 +13,7 @@
 #include "absl/status/statusor.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/restored_revision.h"
-#include "server/recovery/recovery.h"
+#include "server/recovery/archive_replay.h"
 
 namespace kvd::server {
 

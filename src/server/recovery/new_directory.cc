@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "base/strings.h"
 #include "kvdpb/peers.pb.h"
-#include "server/archive/histories.h"
+#include "server/archive/epochs.h"
 #include "server/recovery/quorum_search.h"
 #include "server/restore/former_directories.h"
 #include "server/restore/repeated_revisions.h"
@@ -62,7 +62,7 @@ absl::Status CheckNotRestoredBefore(const std::vector<const archive::Timeline*>&
   for (const archive::Timeline* timeline : timelines) {
     if (timeline->name.cluster_id != cluster_id) continue;
     was_restored = was_restored || archive::WasRestoredFrom(*timeline, revision);
-    newest = archive::ShownHistory(timeline->history);
+    newest = archive::ShownEpoch(timeline->epoch);
   }
   if (!was_restored || newest == again_over) return absl::OkStatus();
   return absl::FailedPreconditionError(
@@ -104,18 +104,17 @@ std::string NewDirectory::NewerInOldData(int64_t revision) const {
   if (!old_) return "";
   if (old_->revision > revision) return base::StrCat("writes up to revision ", old_->revision);
   const bool has_newer_users =
-      old_->history == source_.history && old_->auth_revision > std::max<uint64_t>(source_.auth_revision, 1);
+      old_->epoch == source_.epoch && old_->auth_revision > std::max<uint64_t>(source_.auth_revision, 1);
   return has_newer_users ? "later changes of users or roles" : "";
 }
 
 // A staging cluster that was filled from a shared archive looks like the successor of production.
-absl::Status NewDirectory::CheckIsOwnHistory(const Source& source, const Evidence& evidence) const {
-  for (const archive::Timeline* late :
-       archive::WrittenAfterTheirSuccessor(source_.history, source.timelines)) {
+absl::Status NewDirectory::CheckIsOwnEpoch(const Source& source, const Evidence& evidence) const {
+  for (const archive::Timeline* late : archive::WrittenAfterTheirSuccessor(source_.epoch, source.timelines)) {
     const std::string finding =
         "superseded members have run beside the last recovery, and their writes are only in " +
         archive::DescribeChoices({late});
-    const bool has_its_data = old_ && old_->history == late->history && !old_->is_superseded;
+    const bool has_its_data = old_ && old_->epoch == late->epoch && !old_->is_superseded;
     if (!source.is_timeline_given && (has_its_data || IsLeftBehind(request_.member, evidence))) {
       return absl::FailedPreconditionError(
           base::StrCat(finding,
@@ -151,14 +150,15 @@ absl::Status NewDirectory::CheckKeepsAuth() const {
                    ", and keep the clients away until you have turned authentication on again"));
 }
 
-Past NewDirectory::ReadPast(Evidence evidence) const {
+Ancestry NewDirectory::ReadAncestry(Evidence evidence) const {
   if (request_.voters) evidence.old_data.Add(request_.voters->members);
-  Past past = request_.is_copy ? PastOfCopy(request_.member, evidence) : PastOf(request_.member, evidence);
+  Ancestry ancestry =
+      request_.is_copy ? AncestryOfCopy(request_.member, evidence) : AncestryOf(request_.member, evidence);
   // A new token makes a cluster of its own, which has no reason to call the machines of the former one.
   if (request_.voters &&
-      std::exchange(past.cluster_id, request_.voters->cluster_id) != request_.voters->cluster_id)
-    past.peer_urls.clear();
-  return past;
+      std::exchange(ancestry.cluster_id, request_.voters->cluster_id) != request_.voters->cluster_id)
+    ancestry.peer_urls.clear();
+  return ancestry;
 }
 
 absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
@@ -171,17 +171,17 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   std::vector<const archive::Timeline*> own_timelines;
   own_timelines.reserve(own.size());
   for (const archive::Timeline& timeline : own) own_timelines.push_back(&timeline);
-  const Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->past : Past(),
+  const Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->ancestry : Ancestry(),
                           own_timelines};
-  Past past = ReadPast(evidence);
-  identity_ = request_.voters.value_or(SuccessorIdentity(request_.member, past, base::SystemSeed()));
+  Ancestry ancestry = ReadAncestry(evidence);
+  identity_ = request_.voters.value_or(RecoveredIdentity(request_.member, ancestry, base::SystemSeed()));
   if (!request_.voters) {
     std::vector<Member> members = old_ ? old_->members : std::vector<Member>();
     members.insert(members.end(), source_.members.begin(), source_.members.end());
-    if (absl::Status is_down = CheckNoQuorum(request_.member, past, members, request_.given_up, go_on);
+    if (absl::Status is_down = CheckNoQuorum(request_.member, ancestry, members, request_.given_up, go_on);
         !is_down.ok())
       return is_down;
-    if (past.has_lost_id && !request_.member.library.is_embedded)
+    if (ancestry.has_lost_id && !request_.member.library.is_embedded)
       KVD_LOG(kWarn,
               "the cluster gets a new ID, because no old data show its former one. To keep that, repeat this "
               "with "
@@ -189,11 +189,12 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
               "discovery "
               "URL or token");
     // The operator may have renamed the old directory.
-    for (const FormerDirectory& beside : DirectoriesBeyond(target_.data_dir(), identity_, past.revision)) {
-      past.Add(Past{.revision = beside.revision});
+    for (const FormerDirectory& beside :
+         DirectoriesBeyond(target_.data_dir(), identity_, ancestry.revision)) {
+      ancestry.Add(Ancestry{.revision = beside.revision});
     }
   }
-  absl::Status is_wanted = CheckIsOwnHistory(source, evidence);
+  absl::Status is_wanted = CheckIsOwnEpoch(source, evidence);
   if (is_wanted.ok() && source.newest_revision) is_wanted = CheckIsNewest(*source.newest_revision);
   if (is_wanted.ok()) is_wanted = CheckKeepsAuth();
   if (!is_wanted.ok()) return is_wanted;
@@ -201,14 +202,14 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   const auto choose = [&](int64_t in_backup) -> absl::StatusOr<FirstState> {
     const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
     if (!request_.voters) {
-      absl::StatusOr<FirstState> state = FirstStateOfSuccessor(past, in_backup, request_.given_raise, now,
-                                                               base::SystemSeed(), request_.is_copy);
+      absl::StatusOr<FirstState> state = FirstStateOfRecoveredMember(
+          ancestry, in_backup, request_.given_raise, now, base::SystemSeed(), request_.is_copy);
       if (state.ok() && source.newest_revision) MarkSourceAsNewest(*state);
       return state;
     }
     const absl::StatusOr<int64_t> raise = RaiseFor(target_, request_.given_raise, source.raise, in_backup);
     if (!raise.ok()) return raise.status();
-    return FirstStateOfVoter(past, in_backup, *raise, now);
+    return FirstStateOfVoter(ancestry, in_backup, *raise, now);
   };
   const auto advance = [&, size = source.backup.Size().value_or(0)] {
     request_.on_progress(size);
@@ -222,7 +223,7 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   revisions_ = *revisions;
   if (request_.again_over) {
     absl::Status is_first =
-        CheckNotRestoredBefore(own.empty() ? source.timelines : own_timelines, past.cluster_id,
+        CheckNotRestoredBefore(own.empty() ? source.timelines : own_timelines, ancestry.cluster_id,
                                revisions_.in_backup, *request_.again_over);
     if (!is_first.ok()) return is_first;
   }

@@ -1,15 +1,15 @@
-// The steps that the restores of a file and of an archive share (restoration.h): Check, Begin, Build and Publish, in this
+// The steps that the restores of a file and of an archive share (restore.h): Check, Begin, Build and Publish, in this
 // order. Without Publish, the data directory stays as it was.
 //
-// Thread-compatible; the calls block. Ownership: borrows the request. Errors: as in restoration.h.
+// Thread-compatible; the calls block. Ownership: borrows the request. Errors: as in restore.h.
 #pragma once
 
 #include <optional>
 #include <string>
 
 #include "server/archive/restored_revision.h"
-#include "server/recovery/restoration.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/recovered_member.h"
+#include "server/recovery/restore.h"
 #include "server/restore/staged_directory.h"
 
 namespace kvd::server {
@@ -26,7 +26,7 @@ class NewDirectory {
   struct Source {
     const base::File& backup;
     // The rest is for a backup that was replayed from an archive.
-    Past archive = {};
+    Ancestry archive = {};
     bool is_own_archive = false;
     std::optional<archive::RaiseChoice> raise = std::nullopt;
     std::optional<int64_t> newest_revision = std::nullopt;  // set if the operator chose no point in time
@@ -39,8 +39,8 @@ class NewDirectory {
   const RestoredIdentity& identity() const { return identity_; }  // after Build
 
  private:
-  Past ReadPast(Evidence evidence) const;
-  absl::Status CheckIsOwnHistory(const Source& source, const Evidence& evidence) const;
+  Ancestry ReadAncestry(Evidence evidence) const;
+  absl::Status CheckIsOwnEpoch(const Source& source, const Evidence& evidence) const;
   absl::Status CheckIsNewest(int64_t revision) const;
   absl::Status CheckKeepsAuth() const;
   // What the old data have beyond the source at this revision; empty if nothing.

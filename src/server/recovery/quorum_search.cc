@@ -7,7 +7,7 @@
 #include "base/strings.h"
 #include "server/bootstrap/founding_rules.h"
 #include "server/config/start_checks.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/recovered_member.h"
 
 namespace kvd::server {
 namespace {
@@ -67,14 +67,14 @@ absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id
   return "";
 }
 
-absl::Status CheckNoQuorum(const Config& member, const Past& past, const std::vector<Member>& members,
+absl::Status CheckNoQuorum(const Config& member, const Ancestry& ancestry, const std::vector<Member>& members,
                            const std::optional<std::vector<std::string>>& given_up, GoOn go_on) {
   const absl::StatusOr<BootstrapEnvironment> network = SystemBootstrapEnvironment(member);
   if (!network.ok()) return network.status();
   absl::Status unknown;
-  for (const std::string& url : past.peer_urls) {
+  for (const std::string& url : ancestry.peer_urls) {
     if (absl::Status wanted = go_on(); !wanted.ok()) return wanted;
-    const absl::StatusOr<bool> has_quorum = HasQuorumAt(url, member, past.cluster_id, *network);
+    const absl::StatusOr<bool> has_quorum = HasQuorumAt(url, member, ancestry.cluster_id, *network);
     if (!has_quorum.ok() && given_up)
       unknown.Update(CheckIsLost(url, has_quorum.status(), member, members, *given_up));
     if (!has_quorum.value_or(false)) continue;

@@ -13,7 +13,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/config/config.h"
 #include "server/disk/snapshot_file.h"
-#include "server/recovery/past.h"
+#include "server/recovery/ancestry.h"
 
 namespace kvd::server {
 
@@ -26,7 +26,7 @@ absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id
 // Asks at all URLs of `past`. As for `kvctl failover`, a member that accepts a connection and gives no state may be part
 // of a quorum. That applies to the last known `members` and to those in the settings, unless `given_up` has their name or
 // URL, or is nothing. Errors: kFailedPrecondition; errors of the peer TLS and of `go_on`.
-absl::Status CheckNoQuorum(const Config& member, const Past& past, const std::vector<Member>& members,
+absl::Status CheckNoQuorum(const Config& member, const Ancestry& ancestry, const std::vector<Member>& members,
                            const std::optional<std::vector<std::string>>& given_up, GoOn go_on);
 
 }  // namespace kvd::server

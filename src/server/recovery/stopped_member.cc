@@ -8,9 +8,9 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/disk/log_start.h"
-#include "server/membership/aside/set_aside.h"
+#include "server/membership/renamed_data/renames.h"
 #include "server/recovery/quorum_search.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/recovered_member.h"
 #include "server/restore/former_directories.h"
 
 namespace kvd::server {
@@ -22,7 +22,7 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
   const std::optional<MemberFacts> facts =
       ReadMemberFacts(disk, *base::NewStoreFileSystem(), {apply, background});
   if (!facts) {
-    const std::vector<std::string> aside = MembersAside(base::PosixFileSystem(), member.data_dir);
+    const std::vector<std::string> aside = RenamedMembers(base::PosixFileSystem(), member.data_dir);
     return absl::FailedPreconditionError(
         base::StrCat(member.data_dir, " has no data on which a member has served",
                      aside.empty() ? ""
@@ -31,7 +31,7 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
   }
   if (!facts->failure.ok()) return facts->failure;
   const auto own = std::ranges::find(facts->members, facts->member_id, &Member::id);
-  if (facts->history == 0 || own == facts->members.end() || own->client_urls.empty())
+  if (facts->epoch == 0 || own == facts->members.end() || own->client_urls.empty())
     return absl::FailedPreconditionError(
         "this member cannot take over: it was removed, or has never caught up with its cluster");
   base::FileSystem& fs = base::PosixFileSystem();
@@ -39,27 +39,27 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
   if (!lock.ok()) return lock.status();
   const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, member.MemberDir());
   if (!record.ok()) return record.status();
-  if (HasGivenWay(*record) && PhaseOf(*record) != FailoverPhase::kCancelled && !failover.takes_back) {
+  if (HasShutDown(*record) && PhaseOf(*record) != FailoverPhase::kCancelled && !failover.takes_back) {
     return absl::FailedPreconditionError(
         FailoverMessage(*record) +
         ". This member lacks the writes of that cluster. To go on without them, "
         "call Member::TakeBack (kvd_take_back in C, kvd.take_back in Python)");
   }
   // Nothing shows that such a member has all writes of its side.
-  if (failover.takes_back && !HasGivenWay(*record) && !AwaitsFirstService(*record)) {
+  if (failover.takes_back && !HasShutDown(*record) && !AwaitsFirstService(*record)) {
     return absl::FailedPreconditionError(
         "this member has not given way to another side, so there is nothing to take back. Stop the other "
         "side, and start all members of this side with their data");
   }
   std::vector<Member> members = facts->members;
   members.emplace_back().peer_urls.assign(record->successor_urls().begin(), record->successor_urls().end());
-  absl::Status status = CheckNoQuorum(member, PastOf(member, {.source = {}, .old_data = facts->past}),
+  absl::Status status = CheckNoQuorum(member, AncestryOf(member, {.source = {}, .old_data = facts->ancestry}),
                                       members, failover.given_up, go_on);
   status.Update(go_on());
   if (!status.ok()) return status;
   // The logs of the other members are unknown, so none of them is a survivor.
   failover_event::Chosen chosen{.own = {}, .members = facts->members, .own_id = own->id};
-  chosen.own.set_history(facts->history);
+  chosen.own.set_history(facts->epoch);
   chosen.own.set_revision(facts->committed_revision);
   *chosen.own.mutable_succession() = facts->succession;
   if (status = RecordEvent(fs, member.MemberDir(), chosen).status(); !status.ok()) return status;

@@ -30,13 +30,13 @@ Succession SuccessionIn(const storage::Store& store, uint64_t cluster_id) {
 }
 
 std::set<uint64_t> SupersededIn(const Succession& succession) {
-  std::set<uint64_t> histories(succession.superseded().begin(), succession.superseded().end());
-  for (const Succession::Claim& claim : succession.claims()) histories.insert(claim.history());
-  return histories;
+  std::set<uint64_t> epochs(succession.superseded().begin(), succession.superseded().end());
+  for (const Succession::Claim& claim : succession.claims()) epochs.insert(claim.history());
+  return epochs;
 }
 
-bool Supersedes(const Succession& succession, uint64_t history) {
-  return SupersededIn(succession).contains(history);
+bool Supersedes(const Succession& succession, uint64_t epoch) {
+  return SupersededIn(succession).contains(epoch);
 }
 
 void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
@@ -58,7 +58,7 @@ void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
 // A forced copy inherits the record of the history that it continues, so its stretch includes the writes of that one.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
   const Succession& succession = member.succession();
-  const int dropped = std::max(succession.ancestors_size() + 1 - kMostHistories, 0);
+  const int dropped = std::max(succession.ancestors_size() + 1 - kMostEpochs, 0);
   std::vector<kvdpb::Stretch> lineage(succession.ancestors().begin() + dropped, succession.ancestors().end());
   kvdpb::Stretch& own = lineage.emplace_back();
   own.set_history(member.history());
@@ -72,9 +72,9 @@ std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
 std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Standing& other) {
   const std::vector<kvdpb::Stretch> ours = LineageOf(own), theirs = LineageOf(other);
   for (auto our = ours.end(); our != ours.begin();) {
-    const uint64_t history = (--our)->history();
-    const auto their = std::ranges::find(theirs, history, &kvdpb::Stretch::history);
-    if (history == 0 || their == theirs.end()) continue;
+    const uint64_t epoch = (--our)->history();
+    const auto their = std::ranges::find(theirs, epoch, &kvdpb::Stretch::history);
+    if (epoch == 0 || their == theirs.end()) continue;
     const int64_t parted = std::min(our->committed(), their->committed());
     // Restored data name the history of their backup for a while, with a revision that it has never had.
     if (parted == 0 || their->committed() - our->last() > archive::kRaiseStep / 2) break;

@@ -21,12 +21,12 @@ using kvdpb::FailoverRecord;
 using kvdpb::Succession;
 
 // Each notice carries the histories of a record, and a program may restore its store at every start.
-inline constexpr int kMostHistories = 100;
+inline constexpr int kMostEpochs = 100;
 
 // Empty if the store has none, or has that of another cluster.
 Succession SuccessionIn(const storage::Store& store, uint64_t cluster_id);
 std::set<uint64_t> SupersededIn(const Succession& succession);
-bool Supersedes(const Succession& succession, uint64_t history);
+bool Supersedes(const Succession& succession, uint64_t epoch);
 
 // Adds the former members of the failovers in this record.
 void AddFormerMembers(const FailoverRecord& record, Succession& succession);

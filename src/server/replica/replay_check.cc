@@ -11,7 +11,7 @@
 #include "membershippb/membership.pb.h"
 #include "raft/conf_change.h"
 #include "raft/membership.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/membership/version_rules.h"
 #include "server/requests/log_entry.h"
 

@@ -114,7 +114,7 @@ std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir, cons
     if (!is_same && std::any_of(identity.members.begin(), identity.members.end(), is_that)) continue;
     std::optional<FormerDirectory> former = ReadFormer(fs, {path, ""}, !version->is_restored, revision);
     if (!former || former->revision <= revision) continue;
-    former->was_moved_aside = is_same && HasSuffixAfter(name, target.filename().string());
+    former->was_renamed = is_same && HasSuffixAfter(name, target.filename().string());
     found.push_back(*std::move(former));
   }
   return found;

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/membership/aside/old_data.h"
+#include "server/membership/renamed_data/old_data.h"
 #include "server/restore/restored_member.h"
 
 namespace kvd::server {
@@ -27,7 +27,7 @@ struct FormerDirectory {
   int64_t revision = 0;    // at most; each log entry that the database lacks counts as a write
   bool lacks_log = false;  // as with --wal-dir; `revision` then assumes the longest possible log
   // It is of the same member, and its name is that of the new directory with a suffix such as ".old".
-  bool was_moved_aside = false;
+  bool was_renamed = false;
 };
 
 // The directories of kvd in the parent of `data_dir` that may have gone beyond `revision`, without those of

@@ -62,7 +62,7 @@ absl::Status CheckRepeatedRevisions(const StagedDirectory& target, std::optional
         base::StrCat(directory.path, directory.lacks_log ? ", whose log is not in it, may have" : " has",
                      " revisions up to ", directory.revision, ", and the restored member begins at revision ",
                      revisions.restored);
-    if (directory.was_moved_aside && !given_raise) {
+    if (directory.was_renamed && !given_raise) {
       return absl::FailedPreconditionError(base::StrCat(
           finding, ": clients would see revisions again with other data. To avoid this, ", remedy));
     }

@@ -95,16 +95,15 @@ bool BlamesAMember(std::string_view bucket, std::string_view key) {
 
 // Holds back the records that depend on the FirstState.
 absl::Status ReadSmallBucket(const ImageReader& reader, const std::string& bucket,
-                             storage::StoreBuilder& builder, std::vector<LeaseRecord>& histories,
-                             GoOn go_on) {
+                             storage::StoreBuilder& builder, std::vector<LeaseRecord>& epochs, GoOn go_on) {
   if (absl::Status on = go_on(); !on.ok()) return on;
   return reader.ForEach(bucket, [&](std::string_view key, std::string_view value) {
     if (bucket == "cluster")
       return key == kSuccessionKey ? absl::OkStatus() : builder.Add(bucket, key, value);
     const LeaseRecord lease =
         bucket == "lease" ? DecodeLeaseRecord(value).value_or(LeaseRecord()) : LeaseRecord();
-    if (IsHistoryLease(lease.id)) {
-      histories.push_back(lease);
+    if (IsEpochLease(lease.id)) {
+      epochs.push_back(lease);
       return absl::OkStatus();
     }
     if (!BlamesAMember(bucket, key)) return builder.Add(bucket, key, value);
@@ -115,10 +114,9 @@ absl::Status ReadSmallBucket(const ImageReader& reader, const std::string& bucke
   });
 }
 
-absl::Status AddHistory(const FirstState& state, std::vector<LeaseRecord> leases,
-                        storage::StoreBuilder& builder) {
-  if (state.history != 0)
-    leases = {{LeaseOfGeneration(GenerationOf(state.history)), TtlOfHistory(state.history)}};
+absl::Status AddEpoch(const FirstState& state, std::vector<LeaseRecord> leases,
+                      storage::StoreBuilder& builder) {
+  if (state.epoch != 0) leases = {{LeaseOfGeneration(GenerationOf(state.epoch)), TtlOfEpoch(state.epoch)}};
   absl::Status added;
   for (const LeaseRecord& lease : leases)
     added.Update(builder.Add("lease", EncodeLeaseKey(lease.id), EncodeLeaseRecord(lease)));
@@ -153,11 +151,11 @@ absl::StatusOr<BuiltDatabase> BuildDatabase(const base::File& backup, const Rest
     }
     return go_on();
   };
-  std::vector<LeaseRecord> histories;
+  std::vector<LeaseRecord> epochs;
   for (const std::string& bucket : *buckets) {
     if (bucket == "members" || bucket == "members_removed") continue;
     absl::Status read = bucket == "lease" || bucket == "alarm" || bucket == "cluster"
-                            ? ReadSmallBucket(**reader, bucket, builder, histories, check)
+                            ? ReadSmallBucket(**reader, bucket, builder, epochs, check)
                             : ReadBucket(**reader, bucket, builder, check);
     if (!read.ok()) return read;
   }
@@ -169,7 +167,7 @@ absl::StatusOr<BuiltDatabase> BuildDatabase(const base::File& backup, const Rest
   revisions.in_backup = builder.revision();
   absl::StatusOr<FirstState> state = choose(revisions.in_backup);
   if (!state.ok()) return state.status();
-  if (absl::Status added = AddHistory(*state, std::move(histories), builder); !added.ok()) return added;
+  if (absl::Status added = AddEpoch(*state, std::move(epochs), builder); !added.ok()) return added;
   const int64_t raise = state->raise;
   constexpr int64_t kRevisionsToSpare = 1'000'000'000'000'000;  // 30 years of a million writes a second
   if (raise > 0 && raise > INT64_MAX - kRevisionsToSpare - revisions.in_backup) {
@@ -236,7 +234,7 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
   version.kvd = std::string(KvdVersion());
   version.member_id = identity.member_id;
   version.cluster_id = identity.cluster_id;
-  if (state.history != 0) version.history = HistoryState{.id = state.history};
+  if (state.epoch != 0) version.epoch = EpochState{.id = state.epoch};
   version.is_restored = true;
   if (absl::Status saved = WriteDataVersion(fs, options.member_dir, version); !saved.ok()) return saved;
   return built->revisions;

@@ -13,7 +13,7 @@
 #include "absl/status/statusor.h"
 #include "server/disk/disk_options.h"
 #include "server/disk/snapshot_file.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::base {
 class Executor;
@@ -49,7 +49,7 @@ struct FirstState {
   int64_t raise = 0;  // of the revision
   // The current term. The log begins in term 1 all the same, so this need not be equal on all machines.
   uint64_t term = 1;
-  uint64_t history = 0;         // 0: the members agree on one
+  uint64_t epoch = 0;           // 0: the members agree on one
   std::string succession = {};  // replaces that of the backup; may be empty
   std::string failover = {};    // the file member/failover
 };

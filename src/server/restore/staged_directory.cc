@@ -10,8 +10,8 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
+#include "server/membership/renamed_data/renames.h"
 #include "server/restore/former_directories.h"
 #include "wal/wal.h"
 
@@ -151,7 +151,8 @@ bool StagedDirectory::HoldsOnlyLeftovers(const std::string& dir) const {
   const std::string canonical = CanonicalIn(fs_, dir);
   return std::all_of(names->begin(), names->end(), [&](const std::string& name) {
     const std::string path = base::JoinPath(dir, name), place = base::JoinPath(canonical, name);
-    if (name == "lost+found" || path == member_stage_ || place == log_stage_ || IsLinkToDataAside(fs_, path))
+    if (name == "lost+found" || path == member_stage_ || place == log_stage_ ||
+        IsLinkToRenamedData(fs_, path))
       return true;
     if (path == member_) return AwaitsLog();
     return IsAtOrBelow(log_stage_, place) && HoldsOnlyLeftovers(path);

@@ -6,7 +6,7 @@
 // A log outside "member" is built in "LOG.unfinished", and gets its name second. A crash in between leaves a
 // "member" that counts as unfinished too.
 //
-// In place, the data that are there move aside just before that (membership/aside/old_data.h).
+// In place, the data that are there move aside just before that (membership/renamed_data/old_data.h).
 //
 // Thread-compatible.
 #pragma once
@@ -18,7 +18,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "server/membership/aside/old_data.h"
+#include "server/membership/renamed_data/old_data.h"
 #include "server/restore/file_owner.h"
 
 namespace kvd::base {

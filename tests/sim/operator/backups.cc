@@ -10,7 +10,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/member_disk.h"
 #include "server/recovery/member_state.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/recovered_member.h"
 #include "server/restore/restored_member.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -52,10 +52,11 @@ absl::StatusOr<server::RestoredRevisions> BuildFromFile(base::FileSystem& from, 
   const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("tool");
   const absl::StatusOr<server::BackupFacts> facts = server::ReadBackupFacts(**file);
   if (!facts.ok()) return facts.status();
-  server::Past past{.cluster_id = identity.cluster_id};
-  past.Add(facts->past);
+  server::Ancestry ancestry{.cluster_id = identity.cluster_id};
+  ancestry.Add(facts->ancestry);
   const auto choose = [&](int64_t in_backup) {
-    return server::FirstStateOfVoter(past, in_backup, raise, archive::ToWallTime(scheduler.clock().Wall()));
+    return server::FirstStateOfVoter(ancestry, in_backup, raise,
+                                     archive::ToWallTime(scheduler.clock().Wall()));
   };
   return server::BuildRestoredMember(**file, identity, choose, target, disk.fs(), *executor, *executor,
                                      server::AlwaysGoOn, disk.EngineOpener());
@@ -155,12 +156,12 @@ void Backups::Restore(Command& command, Machine& machine) {
 void Backups::Recover(Command command, Machine& machine) {
   if (command.file < 0) command.wanted.timeline = command.timeline;
   auto disk = std::make_unique<MachineDisk>();
-  const absl::StatusOr<server::RestoredRevisions> revisions = BuildSuccessor(command, machine, *disk);
+  const absl::StatusOr<server::RestoredRevisions> revisions = BuildRecoveredMember(command, machine, *disk);
   Install(command, revisions, std::move(disk), machine);
 }
 
-absl::StatusOr<server::RestoredRevisions> Backups::BuildSuccessor(const Command& command, Machine& machine,
-                                                                  MachineDisk& disk) {
+absl::StatusOr<server::RestoredRevisions> Backups::BuildRecoveredMember(const Command& command,
+                                                                        Machine& machine, MachineDisk& disk) {
   const server::Config config = machine.Settings();
   ImmediateExecutor apply(world_.scheduler().clock());
   const std::unique_ptr<base::Executor> tool = world_.scheduler().NewExecutor("tool");
@@ -169,7 +170,7 @@ absl::StatusOr<server::RestoredRevisions> Backups::BuildSuccessor(const Command&
       .source = {}, .is_own_archive = command.file < 0, .own_timelines = *planner.AllListed()};
   const std::optional<server::MemberFacts> old = server::ReadMemberFacts(
       SimulatedDiskOptions(config, machine.disk()), machine.disk().fs(), {apply, *tool});
-  if (old) evidence.old_data = old->past;
+  if (old) evidence.old_data = old->ancestry;
 
   MachineDisk scratch;
   absl::StatusOr<std::unique_ptr<base::File>> file;
@@ -180,7 +181,7 @@ absl::StatusOr<server::RestoredRevisions> Backups::BuildSuccessor(const Command&
     if (!replayed.ok()) return replayed.status();
     file = scratch.fs().Open(replayed->path, base::FileSystem::Mode::kRead);
     evidence.source_archive =
-        server::PastInArchive(evidence.own_timelines, evidence.own_timelines.back()->name.cluster_id);
+        server::AncestryInArchive(evidence.own_timelines, evidence.own_timelines.back()->name.cluster_id);
   } else {
     file = storage_.Open(files_[command.file].path, base::FileSystem::Mode::kRead);
   }
@@ -188,17 +189,17 @@ absl::StatusOr<server::RestoredRevisions> Backups::BuildSuccessor(const Command&
       file.ok() ? server::ReadBackupFacts(**file) : file.status();
   if (!facts.ok()) return facts.status();
   evidence.source = *facts;
-  const server::Past past = server::PastOf(config, evidence);
+  const server::Ancestry ancestry = server::AncestryOf(config, evidence);
 
   server::StagedDirectory target(config.data_dir, "", disk.fs());
   if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
   const auto choose = [&](int64_t in_backup) {
-    return server::FirstStateOfSuccessor(past, in_backup, std::nullopt,
-                                         archive::ToWallTime(world_.scheduler().clock().Wall()),
-                                         random_.Next());
+    return server::FirstStateOfRecoveredMember(ancestry, in_backup, std::nullopt,
+                                               archive::ToWallTime(world_.scheduler().clock().Wall()),
+                                               random_.Next());
   };
   const absl::StatusOr<server::RestoredRevisions> revisions =
-      server::BuildRestoredMember(**file, server::SuccessorIdentity(config, past, random_.Next()), choose,
+      server::BuildRestoredMember(**file, server::RecoveredIdentity(config, ancestry, random_.Next()), choose,
                                   target, disk.fs(), *tool, *tool, server::AlwaysGoOn, disk.EngineOpener());
   const absl::Status published = revisions.ok() ? target.Publish() : revisions.status();
   return published.ok() ? revisions : published;

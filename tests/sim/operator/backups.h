@@ -56,8 +56,8 @@ class Backups {
                                                              const server::RestoredIdentity& identity,
                                                              server::StagedDirectory& target,
                                                              MachineDisk& disk);
-  absl::StatusOr<server::RestoredRevisions> BuildSuccessor(const Command& command, Machine& machine,
-                                                           MachineDisk& disk);
+  absl::StatusOr<server::RestoredRevisions> BuildRecoveredMember(const Command& command, Machine& machine,
+                                                                 MachineDisk& disk);
   void Install(Command& command, const absl::StatusOr<server::RestoredRevisions>& revisions,
                std::unique_ptr<MachineDisk> disk, Machine& machine);
 

@@ -252,7 +252,7 @@ void Caretaker::RecoverSilentSuspects() {
   for (Machine& machine : fleet_.machines()) {
     Machine::Care& care = machine.care;
     if (!care.suspect || care.to_recover || fleet_.Serves(machine)) continue;
-    const int choice = fleet_.ledger().ChoiceOf(machine.history());
+    const int choice = fleet_.ledger().ChoiceOf(machine.epoch());
     if (care.joining && (choice < 0 || choice == fleet_.wanted())) continue;
     if (KnowsMajority(machine)) {
       return world_.verdict().Fail(

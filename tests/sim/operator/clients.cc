@@ -16,12 +16,12 @@ constexpr base::Nanos kLongestThought = std::chrono::milliseconds(500);
 Clients::Clients(Fleet& fleet) : fleet_(fleet), random_(fleet.world().RandomFor("clients")) {}
 
 bool Clients::CanAsk(const Machine& machine) {
-  fleet_.RecordHistories();
+  fleet_.RecordEpochs();
   if (machine.serving() == nullptr) return false;
-  if (machine.history() == 0) {
+  if (machine.epoch() == 0) {
     fleet_.world().verdict().Fail("one cluster", absl::StrCat(machine.name(), " serves without a history"));
   }
-  return fleet_.ledger().ChoiceOf(machine.history()) >= 0;
+  return fleet_.ledger().ChoiceOf(machine.epoch()) >= 0;
 }
 
 void Clients::Pass() {
@@ -35,11 +35,11 @@ void Clients::Pass() {
   } else if (dice == 2) {
     LinearizableRead(machine);
   } else if (CanAsk(machine)) {
-    Show(machine, machine.history(), 0, {});
+    Show(machine, machine.epoch(), 0, {});
   }
 }
 
-void Clients::Show(const Machine& machine, uint64_t history, int64_t revision, const Writes& promised) {
+void Clients::Show(const Machine& machine, uint64_t epoch, int64_t revision, const Writes& promised) {
   if (machine.care.differs) return;
   // A snapshot can replace the store between a response and this read, but it has the revision too.
   const std::optional<StoreState> state = ReadState(machine.node()->store(), revision);
@@ -47,7 +47,7 @@ void Clients::Show(const Machine& machine, uint64_t history, int64_t revision, c
     return fleet_.world().verdict().Fail("lost write",
                                          absl::StrCat(machine.name(), " lacks revision ", revision));
   }
-  fleet_.ledger().OnServed(machine.name(), history, *state, promised);
+  fleet_.ledger().OnServed(machine.name(), epoch, *state, promised);
 }
 
 Clients::Request Clients::Put(Machine& machine) {
@@ -57,14 +57,14 @@ Clients::Request Clients::Put(Machine& machine) {
   server::AppendBytesField(request, 1, absl::StrCat(write));
   server::AppendBytesField(request, 2, "v");
   auto progress = std::make_shared<Progress>(Progress::kWaiting);
-  auto done = [this, &machine, write, progress, history = machine.history()](server::ApplyOutcome&& outcome) {
+  auto done = [this, &machine, write, progress, epoch = machine.epoch()](server::ApplyOutcome&& outcome) {
     *progress =
         outcome.error == Error::kOk && machine.node() != nullptr ? Progress::kDone : Progress::kFailed;
     if (*progress == Progress::kFailed) return;
     fleet_.world().Note(
         absl::StrCat(machine.name(), " acknowledges write ", write, " at revision ", outcome.revision));
-    fleet_.ledger().OnAcknowledged(history, write);
-    Show(machine, history, outcome.revision, Writes().set(write));
+    fleet_.ledger().OnAcknowledged(epoch, write);
+    Show(machine, epoch, outcome.revision, Writes().set(write));
   };
   machine.node()->replica().Propose(server::RequestView::FromClient(server::RequestField::kPut, request),
                                     server::Caller{}, std::move(done));
@@ -74,11 +74,11 @@ Clients::Request Clients::Put(Machine& machine) {
 Clients::Request Clients::LinearizableRead(Machine& machine) {
   if (!CanAsk(machine)) return std::make_shared<Progress>(Progress::kFailed);
   auto progress = std::make_shared<Progress>(Progress::kWaiting);
-  const uint64_t history = machine.history();
+  const uint64_t epoch = machine.epoch();
   machine.node()->replica().LinearizableRead(
-      [this, &machine, history, progress, promised = fleet_.ledger().Promised(history)](Error error) {
+      [this, &machine, epoch, progress, promised = fleet_.ledger().Promised(epoch)](Error error) {
         *progress = error == Error::kOk && machine.node() != nullptr ? Progress::kDone : Progress::kFailed;
-        if (*progress == Progress::kDone) Show(machine, history, 0, promised);
+        if (*progress == Progress::kDone) Show(machine, epoch, 0, promised);
       });
   return progress;
 }

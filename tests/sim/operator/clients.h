@@ -27,7 +27,7 @@ class Clients {
  private:
   // Whether the machine serves in a history that the ledger knows.
   bool CanAsk(const Machine& machine);
-  void Show(const Machine& machine, uint64_t history, int64_t revision, const Writes& promised);
+  void Show(const Machine& machine, uint64_t epoch, int64_t revision, const Writes& promised);
 
   Fleet& fleet_;
   base::Random random_;

@@ -52,7 +52,7 @@ Fleet::Fleet(World& world)
   if (world.RandomFor("clock").Chance(0.8)) world.scheduler().StepWallClock(std::chrono::years(4));
   const size_t size = DrawSize(random);
   for (size_t i = 0; i < size; ++i) machines_.emplace_back(surroundings_, i).flags.url = NewUrl();
-  for (Machine& machine : machines_) SetFounderFlags(machine, "first");
+  for (Machine& machine : machines_) SetInitialMemberFlags(machine, "first");
   world.Note(absl::StrCat(size, " machines", is_auto() ? ", state auto" : "",
                           has_cluster_file() ? ", a cluster file" : "", has_archive() ? ", an archive" : ""));
 }
@@ -67,7 +67,7 @@ std::string Fleet::InitialCluster() const {
   });
 }
 
-void Fleet::SetFounderFlags(Machine& machine, const std::string& token) const {
+void Fleet::SetInitialMemberFlags(Machine& machine, const std::string& token) const {
   machine.flags.initial_cluster = InitialCluster();
   machine.flags.token = token;
   machine.flags.state = surroundings_.common.initial_cluster_state;
@@ -77,13 +77,12 @@ void Fleet::ChooseFounding() {
   surroundings_.founding = ledger_.Choose({.inherited = {}, .repeats_from = 0});
 }
 
-void Fleet::RecordHistories() {
-  for (Machine& machine : machines_)
-    ledger_.OnHistory(machine.name(), machine.history(), machine.disk().choice);
+void Fleet::RecordEpochs() {
+  for (Machine& machine : machines_) ledger_.OnEpoch(machine.name(), machine.epoch(), machine.disk().choice);
 }
 
 bool Fleet::Serves(const Machine& machine) const {
-  return machine.serving() != nullptr && ledger_.ChoiceOf(machine.history()) == wanted_;
+  return machine.serving() != nullptr && ledger_.ChoiceOf(machine.epoch()) == wanted_;
 }
 
 std::string Fleet::Describe() const {

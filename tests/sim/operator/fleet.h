@@ -37,7 +37,7 @@ class Fleet {
   // --initial-cluster with all machines at their present addresses.
   std::string InitialCluster() const;
   // Gives a machine the flags of a founder of the cluster of all machines.
-  void SetFounderFlags(Machine& machine, const std::string& token) const;
+  void SetInitialMemberFlags(Machine& machine, const std::string& token) const;
 
   // Allows one founding. Each directory that a founder creates from now on belongs to it.
   void ChooseFounding();
@@ -45,7 +45,7 @@ class Fleet {
   int wanted() const { return wanted_; }
   void Want(int choice) { wanted_ = choice; }
   // Tells the ledger the histories that the members have.
-  void RecordHistories();
+  void RecordEpochs();
   // Whether the machine serves clients in the wanted history.
   bool Serves(const Machine& machine) const;
   std::string Describe() const;

@@ -40,34 +40,34 @@ int Ledger::Choose(const Choice& choice) {
   return static_cast<int>(choices_.size()) - 1;
 }
 
-void Ledger::OnHistory(const std::string& member, uint64_t history, int choice) {
-  if (history == 0 || choice < 0 || histories_.contains(history)) return;
-  const bool used = std::any_of(histories_.begin(), histories_.end(),
+void Ledger::OnEpoch(const std::string& member, uint64_t epoch, int choice) {
+  if (epoch == 0 || choice < 0 || epochs_.contains(epoch)) return;
+  const bool used = std::any_of(epochs_.begin(), epochs_.end(),
                                 [choice](const auto& known) { return known.second.choice == choice; });
   if (used) {
     world_.verdict().Fail("second cluster",
                           absl::StrCat(member, " is in a new history that the operator has not chosen"));
   }
-  histories_[history] = {choice, choices_[choice].inherited};
-  world_.Note(absl::StrCat(member, " has the history ", base::HexId(history), " of choice ", choice));
+  epochs_[epoch] = {choice, choices_[choice].inherited};
+  world_.Note(absl::StrCat(member, " has the history ", base::HexId(epoch), " of choice ", choice));
 }
 
-int Ledger::ChoiceOf(uint64_t history) const {
-  const auto found = histories_.find(history);
-  return found == histories_.end() ? -1 : found->second.choice;
+int Ledger::ChoiceOf(uint64_t epoch) const {
+  const auto found = epochs_.find(epoch);
+  return found == epochs_.end() ? -1 : found->second.choice;
 }
 
-void Ledger::OnAcknowledged(uint64_t history, size_t write) {
-  histories_.at(history).promised.set(write);
+void Ledger::OnAcknowledged(uint64_t epoch, size_t write) {
+  epochs_.at(epoch).promised.set(write);
 }
 
-void Ledger::OnServed(const std::string& member, uint64_t history, const StoreState& state,
+void Ledger::OnServed(const std::string& member, uint64_t epoch, const StoreState& state,
                       const Writes& promised) {
   if (const Writes lost = promised & ~state.writes; lost.any()) {
     world_.verdict().Fail("lost write", absl::StrCat(member, " lacks ", lost.count(),
                                                      " acknowledged writes at revision ", state.revision));
   }
-  const int choice = ChoiceOf(history);
+  const int choice = ChoiceOf(epoch);
   std::vector<Sighting>& sightings = seen_[state.revision];
   for (const Sighting& earlier : sightings) {
     if (earlier.choice != choice) continue;

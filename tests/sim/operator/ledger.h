@@ -46,16 +46,16 @@ class Ledger {
   // Returns the number of the choice.
   int Choose(const Choice& choice);
   // A member, whose data come from `choice` (-1: it has joined), has this history ID.
-  void OnHistory(const std::string& member, uint64_t history, int choice);
+  void OnEpoch(const std::string& member, uint64_t epoch, int choice);
   // The choice that has begun the history; -1 if it is not known yet.
-  int ChoiceOf(uint64_t history) const;
+  int ChoiceOf(uint64_t epoch) const;
 
   // The following functions require that the choice of `history` is known.
-  void OnAcknowledged(uint64_t history, size_t write);
+  void OnAcknowledged(uint64_t epoch, size_t write);
   // What a linearizable read that begins now must return.
-  Writes Promised(uint64_t history) const { return histories_.at(history).promised; }
+  Writes Promised(uint64_t epoch) const { return epochs_.at(epoch).promised; }
   // A member has shown `state` to a client, and had to show the writes `promised`.
-  void OnServed(const std::string& member, uint64_t history, const StoreState& state, const Writes& promised);
+  void OnServed(const std::string& member, uint64_t epoch, const StoreState& state, const Writes& promised);
 
   // A restore has built `state` from a backup of this revision.
   void OnRestored(int64_t revision, const StoreState& state);
@@ -65,7 +65,7 @@ class Ledger {
   int64_t AnyRevision(base::Random& random) const;
 
  private:
-  struct History {
+  struct Epoch {
     int choice = 0;
     Writes promised;
   };
@@ -77,7 +77,7 @@ class Ledger {
 
   World& world_;
   std::vector<Choice> choices_;
-  std::map<uint64_t, History> histories_;
+  std::map<uint64_t, Epoch> epochs_;
   std::map<int64_t, std::vector<Sighting>> seen_;  // by revision; the first one of each history
 };
 

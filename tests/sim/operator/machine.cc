@@ -72,7 +72,7 @@ std::string Machine::Describe() const {
     return absl::StrCat(name_, has_process() ? " starts" : " is down", " (", last_error_.message(), ")");
   }
   const server::RaftDriver::State state = node()->replica().state();
-  return absl::StrCat(name_, " is ", base::HexId(node()->member_id()), " in history ", base::HexId(history()),
+  return absl::StrCat(name_, " is ", base::HexId(node()->member_id()), " in history ", base::HexId(epoch()),
                       serving() != nullptr ? ", serves" : ", does not serve", ", has ",
                       node()->cluster().View()->members.size(), " members and the leader ",
                       base::HexId(state.leader), " in term ", uint64_t{state.term}, ", last index ",

@@ -69,7 +69,7 @@ class Machine {
   // The node, if it serves clients.
   server::Node* serving() const;
   // 0 if it is not known.
-  uint64_t history() const { return node() == nullptr ? 0 : node()->history().id(); }
+  uint64_t epoch() const { return node() == nullptr ? 0 : node()->epoch().id(); }
   // The last error of a process.
   const absl::Status& last_error() const { return last_error_; }
   std::string Describe() const;

@@ -52,8 +52,9 @@ MemberProcess::~MemberProcess() {
   Finish(End::Kind::kFailed, absl::CancelledError());
   StopNode();
   if (has_stopped)
-    KVD_CHECK(server::SetAsideToRejoin(config_, disk_.fs(), end_->kind == End::Kind::kRemoved, members).ok(),
-              "the disk works");
+    KVD_CHECK(
+        server::RenameDataToRejoin(config_, disk_.fs(), end_->kind == End::Kind::kRemoved, members).ok(),
+        "the disk works");
 }
 
 void MemberProcess::StopNode() {

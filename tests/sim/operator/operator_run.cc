@@ -20,7 +20,7 @@ RunResult RunWithOperator(uint64_t seed, bool with_read_replicas, const RunOptio
   ReadReplicas replicas(fleet, clients, with_read_replicas ? 2 : 0);
   Steps steps(fleet, caretaker, replicas);
   world.SetPass([&] {
-    fleet.RecordHistories();
+    fleet.RecordEpochs();
     faults.Pass();
     caretaker.Pass();
     clients.Pass();

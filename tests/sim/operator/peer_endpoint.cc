@@ -142,16 +142,16 @@ void PeerEndpoint::Send(std::vector<raft::Message> messages) {
 }
 
 void PeerEndpoint::Deliver(PeerEndpoint& to, raft::Message message) {
-  CheckHistories(to);
+  CheckEpochs(to);
   std::vector<raft::Message> one;
   one.push_back(std::move(message));
   to.node_->OnMessages(std::move(one));
 }
 
-void PeerEndpoint::CheckHistories(const PeerEndpoint& to) const {
+void PeerEndpoint::CheckEpochs(const PeerEndpoint& to) const {
   if (node_ == nullptr) return;
-  const uint64_t ours = node_->history().id();
-  const uint64_t theirs = to.node_->history().id();
+  const uint64_t ours = node_->epoch().id();
+  const uint64_t theirs = to.node_->epoch().id();
   if (ours == 0 || theirs == 0 || ours == theirs) return;
   network_.world().verdict().Fail(
       "two histories", absl::StrCat(to.node_->options().name, " gets a message from ", node_->options().name,
@@ -188,7 +188,7 @@ void PeerEndpoint::TransferSnapshot(server::SnapshotTransfer::Outgoing snapshot)
   network_.world().outside().PostAfter(kSnapshotLimit, [report] { report(false); });
   const Pointer to = Reach(id);
   if (to == nullptr) return report(false);
-  CheckHistories(*to);
+  CheckEpochs(*to);
   const absl::StatusOr<std::string> bytes = ReadImage(snapshot);
   KVD_CHECK(bytes.ok(), "a snapshot that was made can be read");
   server::SnapshotTransfer& receiver = to->node_->snapshots();

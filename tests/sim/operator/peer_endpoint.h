@@ -50,7 +50,7 @@ class PeerEndpoint final : public server::PeerNetwork, public std::enable_shared
   // Sends a request to the URL of a peer. Returns the process that has accepted it, or null.
   Pointer Reach(uint64_t id, bool dials = false);
   void Deliver(PeerEndpoint& to, raft::Message message);
-  void CheckHistories(const PeerEndpoint& to) const;
+  void CheckEpochs(const PeerEndpoint& to) const;
   void SendSnapshot(raft::Message message);
   void TransferSnapshot(server::SnapshotTransfer::Outgoing snapshot);
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 
 namespace kvd::sim {
 namespace {
@@ -142,7 +142,7 @@ void ReadReplicas::Join(Machine& replica) {
   replica.Kill();
   replica.care = {.held = true};
   replica.ReplaceDisk(std::make_unique<MachineDisk>());
-  fleet_.SetFounderFlags(replica, fleet_.machines().front().flags.token);
+  fleet_.SetInitialMemberFlags(replica, fleet_.machines().front().flags.token);
   if (!fleet_.is_auto()) {
     SetEntry(replica, false);
     SetEntry(replica, true);

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "kvdpb/care.pb.h"
 #include "kvdpb/peers.pb.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/peers/peer_paths.h"
 
@@ -16,7 +16,7 @@ namespace kvd::sim {
 namespace {
 
 using server::Duration;
-using server::FounderState;
+using server::InitialMemberState;
 using server::RemoteCluster;
 using Response = AddressNetwork::Response;
 using UrlList = std::vector<std::string>;
@@ -42,17 +42,17 @@ class WaitingPort final : public server::Announcer {
     listening_ = network.Listen(url, std::move(listener));
   }
 
-  void SetState(FounderState state) override { state_ = state; }
+  void SetState(InitialMemberState state) override { state_ = state; }
   UrlList Callers() const override { return {callers_.begin(), callers_.end()}; }
 
  private:
   server::PeerAnswer Serve(const server::PeerRequest& request) {
-    if (request.path == server::kFounderNoticePath) {
+    if (request.path == server::kInitialMemberNoticePath) {
       const absl::StatusOr<server::Member> caller = server::MemberFromJson(request.body);
       if (caller.ok()) NoteCaller(caller->id, caller->peer_urls.front());
     }
-    if (request.path != kAnnouncementPath || state_ == FounderState::kNone) return {404, ""};
-    return {state_ == FounderState::kReady ? kHttpOk : kHttpWaiting, cluster_};
+    if (request.path != kAnnouncementPath || state_ == InitialMemberState::kNone) return {404, ""};
+    return {state_ == InitialMemberState::kReady ? kHttpOk : kHttpWaiting, cluster_};
   }
   void NoteCaller(uint64_t of_cluster, const std::string& url) {
     if (of_cluster == cluster_id_) callers_.insert(url);
@@ -60,7 +60,7 @@ class WaitingPort final : public server::Announcer {
 
   const std::string cluster_;
   const uint64_t cluster_id_;
-  FounderState state_ = FounderState::kNone;
+  InitialMemberState state_ = InitialMemberState::kNone;
   std::set<std::string> callers_;
   std::shared_ptr<void> listening_;
 };
@@ -156,7 +156,7 @@ server::BootstrapEnvironment SimulatedEnvironment(AddressNetwork& network, size_
   environment.fetch_member = [client](const std::string& at, Duration timeout) {
     return client.Ask({at}, RequestFor(server::peer_path::kState, timeout), MemberIn);
   };
-  environment.fetch_standing = [client](const UrlList& urls, Duration timeout) {
+  environment.fetch_status_message = [client](const UrlList& urls, Duration timeout) {
     kvdpb::FailoverRecord notice;
     notice.mutable_standing();
     const server::PeerRequest request{"POST", std::string(server::peer_path::kSuccessor),

@@ -102,7 +102,7 @@ void Steps::DisturbFounding() {
   const auto victim = std::find_if(all.begin(), all.end(),
                                    [](const Machine* machine) { return machine->serving() == nullptr; });
   if (victim == all.end()) return;
-  world_.Count(Occurrence::kWipeFounder, (*victim)->name());
+  world_.Count(Occurrence::kWipeInitialMember, (*victim)->name());
   EmptyDisk(**victim);
 }
 
@@ -110,7 +110,7 @@ void Steps::Wipe() {
   for (Machine* machine : Pick(SizeOfMinority())) {
     world_.Count(Occurrence::kWipe, machine->name());
     EmptyDisk(*machine);
-    if (random_.Chance(0.5)) fleet_.SetFounderFlags(*machine, machine->flags.token);
+    if (random_.Chance(0.5)) fleet_.SetInitialMemberFlags(*machine, machine->flags.token);
     Pause(seconds(2));
   }
 }
@@ -124,7 +124,7 @@ void Steps::WipeMajority() {
   }
   for (size_t i = 0; i < fleet_.majority(); ++i) {
     EmptyDisk(*all[i]);
-    fleet_.SetFounderFlags(*all[i], all[i]->flags.token);
+    fleet_.SetInitialMemberFlags(*all[i], all[i]->flags.token);
   }
   world_.RunFor(UpTo(seconds(6), random_));
   // An empty cluster with a quorum would cancel the recovery.
@@ -156,7 +156,7 @@ void Steps::RestoreMinority() {
   for (Machine* machine : Pick(SizeOfMinority())) {
     Hold(*machine);
     world_.Count(Occurrence::kRestoreMinority, machine->name());
-    fleet_.SetFounderFlags(*machine, machine->flags.token);
+    fleet_.SetInitialMemberFlags(*machine, machine->flags.token);
     backups_.Restore(command, *machine);
     machine->care = {.suspect = true};
     Pause(seconds(1));
@@ -169,7 +169,7 @@ void Steps::MoveAll() {
     Hold(machine);
     machine.flags.url = fleet_.NewUrl();
   }
-  for (Machine& machine : fleet_.machines()) fleet_.SetFounderFlags(machine, machine.flags.token);
+  for (Machine& machine : fleet_.machines()) fleet_.SetInitialMemberFlags(machine, machine.flags.token);
 }
 
 void Steps::RestoreMajority(size_t count) {
@@ -185,7 +185,7 @@ void Steps::RestoreMajority(size_t count) {
   const std::string token =
       random_.Chance(0.2) ? absl::StrCat("token", ++tokens_) : chosen.front()->flags.token;
   for (Machine& machine : fleet_.machines()) {
-    fleet_.SetFounderFlags(machine, token);
+    fleet_.SetInitialMemberFlags(machine, token);
     machine.care.suspect = true;
   }
   Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/stops_first && all);
@@ -243,7 +243,7 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   world_.Count(Occurrence::kForce, survivor.name());
   // A member that is still alone takes the flag for a forgotten one, and keeps its history.
   if (is_repeated && fleet_.machines().size() == 1 &&
-      fleet_.ledger().ChoiceOf(survivor.history()) == fleet_.wanted()) {
+      fleet_.ledger().ChoiceOf(survivor.epoch()) == fleet_.wanted()) {
     survivor.disk().choice = before;
   } else {
     fleet_.Want(choice);
@@ -271,7 +271,7 @@ void Steps::FailOver() {
   // The read replicas stay with the majority.
   for (size_t i = 0; i < 2; ++i) fleet_.network().Cut(fleet_.machines().size() + i, chosen.number());
   chosen.care.held = true;
-  const uint64_t old_history = chosen.history();
+  const uint64_t old_epoch = chosen.epoch();
   const uint64_t term = chosen.node()->term();
   world_.RunFor(seconds(6));
   kvdpb::FailoverRequest request;
@@ -286,15 +286,15 @@ void Steps::FailOver() {
   chosen.disk().choice = choice;
   if (!TryStart(chosen, {.power_loss_at_write = random_.Below(100)}) && !TryStart(chosen, {}))
     return world_.verdict().Fail("failover", "the successor does not start: " + fleet_.Describe());
-  CheckSuccessor(chosen, old_history, term);
+  CheckRecoveredMember(chosen, old_epoch, term);
 }
 
-void Steps::CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term, bool may_be_unknown) {
+void Steps::CheckRecoveredMember(Machine& successor, uint64_t old_epoch, uint64_t term, bool may_be_unknown) {
   if (!world_.RunUntil([&] { return successor.serving() != nullptr; }, seconds(10)))
     return world_.verdict().Fail("successor", "it does not serve: " + fleet_.Describe());
   if (successor.node()->term() <= term) world_.verdict().Fail("successor", "the term has fallen");
   const bool is_unknown =
-      may_be_unknown && !server::Supersedes(successor.node()->failover().succession(), old_history);
+      may_be_unknown && !server::Supersedes(successor.node()->failover().succession(), old_epoch);
   fleet_.Want(successor.disk().choice);
   successor.Trust();
   Pause(seconds(4));
@@ -302,7 +302,7 @@ void Steps::CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t te
   for (Machine& machine : fleet_.machines()) machine.care.held = false;
   world_.RunFor(seconds(4));
   for (Machine& machine : fleet_.machines()) {
-    if (machine.history() != old_history) continue;
+    if (machine.epoch() != old_epoch) continue;
     if (!is_unknown) world_.verdict().Fail("successor", machine.name() + " goes on in the old history");
     // It has started while the successor was down, so the operator has to end its side.
     machine.care.to_recover = true;
@@ -314,7 +314,7 @@ void Steps::Recover() {
   if (world_.verdict().failed()) return;
   const Machines chosen = Pick(random_.Chance(0.5) ? 1 : random_.Between(2, fleet_.machines().size()));
   world_.Count(chosen.size() == 1 ? Occurrence::kRecoverOne : Occurrence::kRecoverSeveral);
-  const uint64_t old_history = chosen.front()->history();
+  const uint64_t old_epoch = chosen.front()->epoch();
   const uint64_t term = chosen.front()->node()->term();
   for (Machine& machine : fleet_.machines()) {
     machine.care.suspect = true;
@@ -350,7 +350,7 @@ void Steps::Recover() {
   if (served.size() != 1)
     return world_.verdict().Fail("successor",
                                  absl::StrCat(served.size(), " have served: ", fleet_.Describe()));
-  CheckSuccessor(**served.begin(), old_history, term, /*may_be_unknown=*/on_empty_disk);
+  CheckRecoveredMember(**served.begin(), old_epoch, term, /*may_be_unknown=*/on_empty_disk);
 }
 
 void Steps::RecoverBesideQuorum() {
@@ -382,7 +382,7 @@ void Steps::MoveOne() {
   world_.Count(Occurrence::kMoveOne, moved.name());
   moved.Kill();
   moved.flags.url = fleet_.NewUrl();
-  for (Machine& machine : fleet_.machines()) fleet_.SetFounderFlags(machine, machine.flags.token);
+  for (Machine& machine : fleet_.machines()) fleet_.SetInitialMemberFlags(machine, machine.flags.token);
 }
 
 void Steps::FailStart() {

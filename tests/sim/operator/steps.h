@@ -57,7 +57,8 @@ class Steps {
   void RecoverBesideQuorum();
   // Lets the old machines run, and checks what a successor promises. `term`: of the old history.
   // `may_be_unknown`: neither the source nor the disk of the successor need show that history.
-  void CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term, bool may_be_unknown = false);
+  void CheckRecoveredMember(Machine& successor, uint64_t old_epoch, uint64_t term,
+                            bool may_be_unknown = false);
   void Leave();
   void MoveOne();
   void FailStart();

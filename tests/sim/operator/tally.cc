@@ -16,7 +16,7 @@ std::string_view NameOf(Occurrence what) {
       return "step: wipe a minority";
     case Occurrence::kWipeMajority:
       return "step: wipe a majority";
-    case Occurrence::kWipeFounder:
+    case Occurrence::kWipeInitialMember:
       return "step: wipe a member during the founding";
     case Occurrence::kRollBack:
       return "step: roll a disk back within its history";

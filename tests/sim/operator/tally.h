@@ -15,7 +15,7 @@ namespace kvd::sim {
 enum class Occurrence {
   kWipe,
   kWipeMajority,
-  kWipeFounder,
+  kWipeInitialMember,
   kRollBack,
   kRollBackFar,
   kRestoreMinority,

@@ -2,7 +2,7 @@
 
 #include <bit>
 
-#include "server/recovery/meeting.h"
+#include "server/recovery/split_brain.h"
 
 namespace kvd::stories {
 namespace {
@@ -10,14 +10,14 @@ namespace {
 // The operator stops all members, takes the recovery back, and then starts the side that had won.
 bool CanBeTakenBack(World world, Step defeat) {
   const Data loser = world[defeat.machine].data;
-  const uint64_t winner = defeat.notice->data.history;
+  const uint64_t winner = defeat.notice->data.epoch;
   for (const Step step :
        {Step{Step::kPowerFailure}, Step{Step::kHeal}, Step{Step::kFailOver, defeat.machine}}) {
     if (!world.Take(step)) return false;
     world.Settle();
   }
   for (int machine = 0; machine < world.size(); ++machine) {
-    if (world[machine].data.history == winner) world.Take({Step::kBootSide, static_cast<uint8_t>(machine)});
+    if (world[machine].data.epoch == winner) world.Take({Step::kBootSide, static_cast<uint8_t>(machine)});
   }
   world.Settle();
   return world.Serves(defeat.machine) && world[defeat.machine].data.writes == loser.writes;
@@ -26,10 +26,10 @@ bool CanBeTakenBack(World world, Step defeat) {
 // The machines of the recoveries that were made from data of the history `number`, and of which these data know.
 MachineSet RecoveriesFrom(const World& world, int number, const Data& data) {
   MachineSet machines = 0;
-  for (int later = number + 1; later < kMostHistories; ++later) {
-    const History& history = world.history(later);
-    if (history.origin == Origin::kRecovery && Has(data.past, later) && Has(history.knew, number))
-      machines |= 1U << history.made_on;
+  for (int later = number + 1; later < kMostEpochs; ++later) {
+    const Epoch& epoch = world.epoch(later);
+    if (epoch.origin == Origin::kRecovery && Has(data.ancestry, later) && Has(epoch.knew, number))
+      machines |= 1U << epoch.made_on;
   }
   return machines;
 }
@@ -52,7 +52,7 @@ std::string_view CheckRule(const World& world, const Data& loser, const Notice& 
 }
 
 // Whether the side of `other` must stop the member on `machine`.
-bool MustGiveWay(const World& world, int machine, int other) {
+bool IsBoundToShutDown(const World& world, int machine, int other) {
   const Data& ours = world[machine].data;
   const Data& theirs = world[other].data;
   if (ours.began_apart || theirs.began_apart || theirs.origin != Origin::kRecovery ||
@@ -66,13 +66,12 @@ bool MustGiveWay(const World& world, int machine, int other) {
 // For a machine that is stopped.
 std::string_view CheckStart(const World& world, int machine) {
   const Data& ours = world[machine].data;
-  if (ours.history == 0 || server::HasGivenWay(*ours.record) || server::AwaitsFirstService(*ours.record))
+  if (ours.epoch == 0 || server::HasShutDown(*ours.record) || server::AwaitsFirstService(*ours.record))
     return "";
   const MachineSet barring = world.BarredBy(machine);
   for (int other = 0; other < world.size(); ++other) {
     const Data& theirs = world[other].data;
-    if (!Has(ours.voters, other) || !world.Responds(machine, other) || theirs.history == ours.history)
-      continue;
+    if (!Has(ours.voters, other) || !world.Responds(machine, other) || theirs.epoch == ours.epoch) continue;
     const bool are_of_one_cluster = !ours.began_apart && !theirs.began_apart;
     const bool we_know = Has(ours.knows, theirs.number), they_know = Has(theirs.knows, ours.number);
     if (!Has(barring, other)) {
@@ -92,25 +91,26 @@ std::string_view CheckStart(const World& world, int machine) {
 std::string_view CheckPair(const World& world, int a, int b) {
   const Data& ours = world[a].data;
   const Data& theirs = world[b].data;
-  if (!world.Reach(a, b) || ours.history == theirs.history || !world.Serves(a) || !world.Serves(b) ||
+  if (!world.Reach(a, b) || ours.epoch == theirs.epoch || !world.Serves(a) || !world.Serves(b) ||
       (!world.Calls(a, b) && !world.Calls(b, a)))
     return "";
-  if (MustGiveWay(world, a, b)) return "a side that a recovery has replaced takes writes";
+  if (IsBoundToShutDown(world, a, b)) return "a side that a recovery has replaced takes writes";
   // Another cluster may be founded at an address that this one has given up.
   const auto is_voter = [](const Data& data, int machine) {
     return Has(data.voters & (kFirstVoters | ~data.waiting), machine);
   };
   if ((ours.began_apart || theirs.began_apart) && !is_voter(ours, b) && !is_voter(theirs, a)) return "";
-  return server::AreRivals(world.StandingOf(a), world.StandingOf(b)) ? "" : "two sides serve unreported";
+  return server::AreRivals(world.StatusMessageOf(a), world.StatusMessageOf(b)) ? ""
+                                                                               : "two sides serve unreported";
 }
 
 }  // namespace
 
 std::string_view CheckStep(const World& before, Step step, const World& after) {
-  if (step.kind != Step::kGiveWay) return "";
+  if (step.kind != Step::kShutDown) return "";
   const Data& loser = before[step.machine].data;
   const Data& winner = step.notice->data;
-  if (Has(before.history(winner.number).has_given_way, loser.number))
+  if (Has(before.epoch(winner.number).has_shut_down, loser.number))
     return "two sides have given way to each other";
   const server::FailoverRecord& record = *after[step.machine].data.record;
   if (server::PhaseOf(record) != server::FailoverPhase::kCancelled) {
@@ -135,7 +135,7 @@ std::string_view CheckState(const World& world) {
     if (!clone.clone_of) continue;
     const Machine& original = world[*clone.clone_of];
     if (original.runs && !original.is_paused && original.is_cut_off == clone.is_cut_off &&
-        original.data.history == clone.data.history && world.CloneStarts(machine))
+        original.data.epoch == clone.data.epoch && world.CloneStarts(machine))
       return "the clone of a member that runs starts";
   }
   if (!world.Judgements(/*only_fresh=*/true).empty()) return "";

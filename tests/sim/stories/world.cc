@@ -11,11 +11,11 @@
 #include "absl/strings/str_replace.h"
 #include "base/strings.h"
 #include "server/bootstrap/founding_rules.h"
-#include "server/membership/founders.h"
-#include "server/membership/history.h"
-#include "server/recovery/meeting.h"
+#include "server/membership/epoch.h"
+#include "server/membership/initial_members.h"
 #include "server/recovery/quorum_search.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/recovered_member.h"
+#include "server/recovery/split_brain.h"
 #include "server/replica/succession_row.h"
 
 namespace kvd::stories {
@@ -26,7 +26,7 @@ using server::FailoverPhase;
 using server::FailoverRecord;
 using server::Succession;
 
-constexpr int kFounders = 3;
+constexpr int kInitialMembers = 3;
 constexpr int kMostWrites = 16;
 constexpr uint64_t kShuffle = 0x4f1bbcdd;  // so that the IDs of one generation do not rise with the time
 // The same for restores: the second one gets a lower ID than the first, and the third a higher one.
@@ -78,7 +78,7 @@ const server::Config& SettingsOf(int machine) {
       made[i].advertise_peer_urls = server::ParseUrlList(UrlOf(i)).value();
       made[i].listen_peer_urls = made[i].advertise_peer_urls;
       made[i].initial_cluster = "member=" + UrlOf(i);
-      for (int listed = 0; listed < kFounders; ++listed) made[i].listed_peers.push_back(UrlOf(listed));
+      for (int listed = 0; listed < kInitialMembers; ++listed) made[i].listed_peers.push_back(UrlOf(listed));
     }
     return made;
   }();
@@ -87,11 +87,11 @@ const server::Config& SettingsOf(int machine) {
 
 // As under kubeadm, the first machine gets the ID of the first cluster again.
 uint64_t IdOfClusterFoundedAt(int machine) {
-  return server::Founders{server::InitialMembers(SettingsOf(machine)).value()}.cluster_id();
+  return server::InitialMemberList{server::InitialMembers(SettingsOf(machine)).value()}.cluster_id();
 }
 
 Data EmptyData(uint8_t number, uint64_t cluster_id, MachineSet voters) {
-  return {.history = MakeHistoryId(1, /*named_late=*/false, number),
+  return {.epoch = MakeEpochId(1, /*named_late=*/false, number),
           .cluster_id = cluster_id,
           .revision = 1,
           .succession = Shared(Succession()),
@@ -102,29 +102,30 @@ Data EmptyData(uint8_t number, uint64_t cluster_id, MachineSet voters) {
 }
 
 // As ReadMemberFacts.
-server::Past PastIn(const Data& data) {
-  server::Past past;
-  if (data.history == 0 || (data.record->is_restored() && data.record->is_tentative())) return past;
-  past.Add({.cluster_id = data.cluster_id, .histories = {data.history}, .revision = data.revision});
-  past.Add(MembersAt(data.voters));
-  past.Add(*data.succession);
-  server::AddOwnRecord(*data.record, past);
-  return past;
+server::Ancestry AncestryIn(const Data& data) {
+  server::Ancestry ancestry;
+  if (data.epoch == 0 || (data.record->is_restored() && data.record->is_tentative())) return ancestry;
+  ancestry.Add({.cluster_id = data.cluster_id, .epochs = {data.epoch}, .revision = data.revision});
+  ancestry.Add(MembersAt(data.voters));
+  ancestry.Add(*data.succession);
+  server::AddOwnRecord(*data.record, ancestry);
+  return ancestry;
 }
 
 Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uint8_t number, bool is_copy) {
-  server::Evidence evidence{.source = {}, .old_data = PastIn(old)};
+  server::Evidence evidence{.source = {}, .old_data = AncestryIn(old)};
   evidence.source.members = MembersAt(backup.voters);
-  evidence.source.history = backup.history;
+  evidence.source.epoch = backup.epoch;
   evidence.source.succession = *backup.succession;
-  evidence.source.past.Add({.cluster_id = backup.cluster_id, .histories = {backup.history}});
-  evidence.source.past.Add(evidence.source.members);
-  evidence.source.past.Add(*backup.succession);
+  evidence.source.ancestry.Add({.cluster_id = backup.cluster_id, .epochs = {backup.epoch}});
+  evidence.source.ancestry.Add(evidence.source.members);
+  evidence.source.ancestry.Add(*backup.succession);
   const server::Config& settings = SettingsOf(machine);
-  const server::Past past =
-      is_copy ? server::PastOfCopy(settings, evidence) : server::PastOf(settings, evidence);
+  const server::Ancestry ancestry =
+      is_copy ? server::AncestryOfCopy(settings, evidence) : server::AncestryOf(settings, evidence);
   const server::FirstState first =
-      server::FirstStateOfSuccessor(past, backup.revision, std::nullopt, now, kFirstSeed + number, is_copy)
+      server::FirstStateOfRecoveredMember(ancestry, backup.revision, std::nullopt, now, kFirstSeed + number,
+                                          is_copy)
           .value();
   Succession succession;
   FailoverRecord record;
@@ -133,32 +134,32 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
   const auto traces = [](const Data& data, bool counts) {
     return counts ? data.knows | 1U << data.number : 0U;
   };
-  const bool has_tie = past.histories.contains(backup.history);
-  return {.history = first.history,
-          .cluster_id = past.cluster_id,
+  const bool has_tie = ancestry.epochs.contains(backup.epoch);
+  return {.epoch = first.epoch,
+          .cluster_id = ancestry.cluster_id,
           .revision = succession.first_revision(),
           .succession = Shared(succession),
           .record = Shared(record),
           .voters = static_cast<uint8_t>(1U << machine),
           .writes = backup.writes,
           .number = number,
-          .knows = static_cast<HistorySet>(traces(backup, has_tie) |
-                                           traces(old, evidence.old_data.cluster_id != 0)),
-          .line = static_cast<HistorySet>(backup.line | 1U << backup.number),
-          .past = static_cast<HistorySet>(backup.past | old.past | 1U << number),
+          .knows =
+              static_cast<EpochSet>(traces(backup, has_tie) | traces(old, evidence.old_data.cluster_id != 0)),
+          .line = static_cast<EpochSet>(backup.line | 1U << backup.number),
+          .ancestry = static_cast<EpochSet>(backup.ancestry | old.ancestry | 1U << number),
           .own = static_cast<uint8_t>(kFirstVoters | 1U << machine | backup.own | backup.voters | old.own |
                                       old.voters),
           .began_apart = backup.began_apart || !has_tie,
           .is_on_retired = has_tie && Has(backup.own & ~backup.voters, machine) &&
                            Has(MachinesAt(backup.succession->peer_urls()), machine) &&
-                           (old.history == 0 || (old.is_on_retired && !backup.succession->is_elsewhere()))};
+                           (old.epoch == 0 || (old.is_on_retired && !backup.succession->is_elsewhere()))};
 }
 
-// As Failover::OwnStanding.
-kvdpb::Standing MakeStanding(int machine, const Data& data, bool has_leader) {
+// As Failover::OwnStatusMessage.
+kvdpb::Standing MakeStatusMessage(int machine, const Data& data, bool has_leader) {
   kvdpb::Standing own;
   own.set_cluster_id(data.cluster_id);
-  own.set_history(data.history);
+  own.set_history(data.epoch);
   own.set_revision(data.revision);
   own.set_is_tentative(server::PhaseOf(*data.record) == FailoverPhase::kUnserved);
   own.set_has_leader(has_leader);
@@ -170,7 +171,7 @@ kvdpb::Standing MakeStanding(int machine, const Data& data, bool has_leader) {
     if (other == machine) continue;
     own.add_voter_urls(UrlOf(other));
     // A founder has its name from the start, and an added member only once it has run.
-    own.add_voter_names(Has(data.waiting, other) && other >= kFounders ? "" : UrlOf(other));
+    own.add_voter_names(Has(data.waiting, other) && other >= kInitialMembers ? "" : UrlOf(other));
   }
   *own.mutable_succession() = *data.succession;
   return own;
@@ -211,14 +212,14 @@ std::string Step::ToString() const {
 }
 
 World::World(int machines, bool has_trial) : size_(static_cast<uint8_t>(machines)) {
-  constexpr uint8_t kTrial = kFounders - 1;
+  constexpr uint8_t kTrial = kInitialMembers - 1;
   if (has_trial) {
     for (const Step::Kind kind : {Step::kBoot, Step::kWrite, Step::kStop}) Take({kind, kTrial});
   }
   Data first = EmptyData(0, IdOfClusterFoundedAt(0), kFirstVoters);
   first.waiting = has_trial ? 1U << kTrial : 0;
   first.own &= ~first.waiting;
-  for (int machine = 0; machine < kFounders; ++machine) {
+  for (int machine = 0; machine < kInitialMembers; ++machine) {
     if (!Has(first.waiting, machine)) machines_[machine] = {.data = first, .before = first, .runs = true};
   }
   Take({Step::kWrite});
@@ -237,7 +238,7 @@ bool World::Reach(int a, int b) const {
 MachineSet World::SideOf(int machine) const {
   MachineSet side = 0;
   for (int other = 0; other < size_; ++other) {
-    if (Reach(machine, other) && machines_[other].data.history == machines_[machine].data.history)
+    if (Reach(machine, other) && machines_[other].data.epoch == machines_[machine].data.epoch)
       side |= 1U << other;
   }
   return side;
@@ -264,12 +265,12 @@ bool World::Calls(int caller, int called) const {
   return Has(data.voters | former->second, called);
 }
 
-const kvdpb::Standing& World::StandingOf(int machine) const {
+const kvdpb::Standing& World::StatusMessageOf(int machine) const {
   static absl::node_hash_map<std::tuple<int, Data, bool>, kvdpb::Standing> known;
   const Data& data = machines_[machine].data;
   const bool has_leader = HasLeader(machine);
   const auto [entry, is_new] = known.try_emplace({machine, data, has_leader});
-  if (is_new) entry->second = MakeStanding(machine, data, has_leader);
+  if (is_new) entry->second = MakeStatusMessage(machine, data, has_leader);
   return entry->second;
 }
 
@@ -279,11 +280,11 @@ Notices World::FreshNotices(int machine) const {
   Notices fresh;
   for (uint8_t sender = 0; sender < size_; ++sender) {
     const Data& theirs = machines_[sender].data;
-    if (!Responds(machine, sender) || theirs.history == machines_[machine].data.history) continue;
+    if (!Responds(machine, sender) || theirs.epoch == machines_[machine].data.epoch) continue;
     for (const bool is_response : {false, true}) {
       if (is_response ? machines_[machine].is_paused || !Calls(machine, sender) : !Calls(sender, machine))
         continue;
-      const kvdpb::Standing* const standing = &StandingOf(sender);
+      const kvdpb::Standing* const standing = &StatusMessageOf(sender);
       const Notice notice{standing, theirs, sender, is_response, known.size()};
       fresh.push_back(&known.try_emplace({standing, is_response}, notice).first->second);
     }
@@ -305,12 +306,13 @@ void World::Listen() {
   }
 }
 
-bool World::GivesWay(int machine, const Notice& notice) const {
+bool World::MustShutDown(int machine, const Notice& notice) const {
   static absl::flat_hash_map<std::pair<const kvdpb::Standing*, const Notice*>, bool> known;
-  const kvdpb::Standing& own = StandingOf(machine);
+  const kvdpb::Standing& own = StatusMessageOf(machine);
   const auto [verdict, is_new] = known.try_emplace({&own, &notice});
   if (is_new)
-    verdict->second = server::GivesWay(own, *notice.standing, notice.is_response ? UrlOf(notice.sender) : "");
+    verdict->second =
+        server::MustShutDown(own, *notice.standing, notice.is_response ? UrlOf(notice.sender) : "");
   return verdict->second;
 }
 
@@ -322,7 +324,8 @@ std::vector<Step> World::Judgements(bool only_fresh) const {
     if (!own.runs || own.is_paused) continue;
     const auto judge = [&](const Notices& notices) {
       for (const Notice* notice : notices) {
-        if (GivesWay(machine, *notice)) steps.push_back({Step::kGiveWay, machine, notice->sender, notice});
+        if (MustShutDown(machine, *notice))
+          steps.push_back({Step::kShutDown, machine, notice->sender, notice});
       }
     };
     const size_t before = steps.size();
@@ -342,27 +345,27 @@ void World::Settle() {
   for (std::vector<Step> steps; !(steps = Judgements(/*only_fresh=*/true)).empty();) Take(steps.front());
 }
 
-void World::GiveWay(int machine, const Notice& notice) {
+void World::ShutDown(int machine, const Notice& notice) {
   Machine& own = machines_[machine];
-  Record(own.data, event::GaveWay{StandingOf(machine), *notice.standing});
+  Record(own.data, event::ShutDown{StatusMessageOf(machine), *notice.standing});
   own.runs = false;
   own.data.knows |= notice.data.knows | 1U << notice.data.number;
-  own.data.past |= notice.data.past;
+  own.data.ancestry |= notice.data.ancestry;
   own.data.own |= notice.data.own;
-  histories_[own.data.number].has_given_way |= 1U << notice.data.number;
+  epochs_[own.data.number].has_shut_down |= 1U << notice.data.number;
 }
 
-uint8_t World::AddHistory(int machine, Origin origin) {
-  histories_[++last_history_] = {.origin = origin, .made_on = static_cast<uint8_t>(machine)};
+uint8_t World::AddEpoch(int machine, Origin origin) {
+  epochs_[++last_epoch_] = {.origin = origin, .made_on = static_cast<uint8_t>(machine)};
   machines_[machine].clone_of.reset();
-  return last_history_;
+  return last_epoch_;
 }
 
 bool World::FindsOwnLeader(int machine) const {
   const Data& data = machines_[machine].data;
   for (int other = 0; other < size_; ++other) {
-    if (Has(data.voters, other) && Responds(machine, other) &&
-        machines_[other].data.history == data.history && HasLeader(other))
+    if (Has(data.voters, other) && Responds(machine, other) && machines_[other].data.epoch == data.epoch &&
+        HasLeader(other))
       return true;
   }
   return false;
@@ -373,9 +376,8 @@ MachineSet World::BarredBy(int machine) const {
   const Data& data = machines_[machine].data;
   MachineSet barring = 0;
   for (int other = 0; other < size_; ++other) {
-    if (Has(data.voters, other) && Responds(machine, other) &&
-        machines_[other].data.history != data.history &&
-        server::BarsStart(StandingOf(machine), StandingOf(other)))
+    if (Has(data.voters, other) && Responds(machine, other) && machines_[other].data.epoch != data.epoch &&
+        server::BarsStart(StatusMessageOf(machine), StatusMessageOf(other)))
       barring |= 1U << other;
   }
   return barring == 0 || FindsOwnLeader(machine) ? 0 : barring;
@@ -388,17 +390,17 @@ bool World::CloneStarts(int machine) const {
     const int called = MachineAt(url);
     if (!Responds(machine, called)) return absl::UnavailableError("");
     return server::RemoteMember{machines_[called].data.cluster_id, called + uint64_t{1},
-                                machines_[called].data.history};
+                                machines_[called].data.epoch};
   };
   const Machine& own = machines_[machine];
   const server::RemoteMember member{own.data.cluster_id, own.clone_of.value_or(machine) + uint64_t{1},
-                                    own.data.history};
+                                    own.data.epoch};
   return server::CheckIsNoClone(SettingsOf(machine), member, MembersAt(own.data.voters), network).ok();
 }
 
 // An hour passes between two histories.
 int64_t World::Now() const {
-  return kYear2027Ms + last_history_ * kHourMs;
+  return kYear2027Ms + last_epoch_ * kHourMs;
 }
 
 bool World::FindsQuorum(int machine, uint64_t cluster_id, MachineSet addresses) const {
@@ -445,7 +447,7 @@ bool World::Found(int machine) {
     if (!server::CheckMayFound(SettingsOf(machine), founding, remote, /*is_listed=*/false).ok()) return false;
   }
   Data& data = machines_[machine].data =
-      EmptyData(AddHistory(machine, Origin::kEmpty), founding.cluster_id, 1U << machine);
+      EmptyData(AddEpoch(machine, Origin::kEmpty), founding.cluster_id, 1U << machine);
   data.origin = Origin::kEmpty;
   data.began_apart = true;
   return true;
@@ -454,24 +456,24 @@ bool World::Found(int machine) {
 // As OpenToTakeOver.
 void World::TakeOver(int machine, int advertises) {
   Data& data = machines_[machine].data;
-  const server::Past past =
-      server::PastOfFailover(SettingsOf(machine), data.cluster_id, *data.record, *data.succession,
-                             {UrlOf(machines_[machine].clone_of.value_or(machine))}, {UrlOf(advertises)});
+  const server::Ancestry ancestry =
+      server::AncestryOfFailover(SettingsOf(machine), data.cluster_id, *data.record, *data.succession,
+                                 {UrlOf(machines_[machine].clone_of.value_or(machine))}, {UrlOf(advertises)});
   if (data.record->has_standing()) data.is_on_retired = false;  // a take-back
   Record(data, event::LogApplied{data.revision});
   data.knows |= 1U << data.number;
   data.line |= 1U << data.number;
   data.own |= kFirstVoters | data.voters | 1U << machine;
-  data.number = AddHistory(machine, Origin::kRecovery);
-  histories_[data.number].knew = data.knows;
+  data.number = AddEpoch(machine, Origin::kRecovery);
+  epochs_[data.number].knew = data.knows;
   data.recorded = data.knows | 1U << data.number;
-  data.past |= 1U << data.number;
-  data.history = MakeHistoryId(GenerationOf(server::HighestHistory(past)) + 1,
-                               /*named_late=*/false, data.number * kShuffle);
+  data.ancestry |= 1U << data.number;
+  data.epoch = MakeEpochId(GenerationOf(server::HighestEpoch(ancestry)) + 1,
+                           /*named_late=*/false, data.number * kShuffle);
   if (!data.record->is_forced())
-    data.revision = server::RevisionAfter(std::max(past.revision, data.revision), Now()).value();
-  data.succession =
-      Shared(server::SuccessionOfFailover(past, *data.record, *data.succession, data.history, data.revision));
+    data.revision = server::RevisionAfter(std::max(ancestry.revision, data.revision), Now()).value();
+  data.succession = Shared(
+      server::SuccessionOfFailover(ancestry, *data.record, *data.succession, data.epoch, data.revision));
   data.voters = static_cast<uint8_t>(1U << machine);
   data.waiting = data.joins = 0;
   data.origin = Origin::kRecovery;
@@ -481,19 +483,19 @@ void World::TakeOver(int machine, int advertises) {
 bool World::Boot(int machine, std::optional<int> advertises) {
   Machine& own = machines_[machine];
   Data& data = own.data;
-  if (own.runs || (data.history == 0 ? !Found(machine) : server::HasGivenWay(*data.record))) return false;
+  if (own.runs || (data.epoch == 0 ? !Found(machine) : server::HasShutDown(*data.record))) return false;
   if (own.clone_of && server::PhaseOf(*data.record) != FailoverPhase::kChosen) return false;
   if (server::AwaitsFirstService(*data.record)) {
-    server::Past past;
-    past.Add(*data.record);
-    past.peer_urls.insert(data.record->old_urls().begin(), data.record->old_urls().end());
-    if (FindsQuorum(machine, data.cluster_id, MachinesAt(past.peer_urls))) {
+    server::Ancestry ancestry;
+    ancestry.Add(*data.record);
+    ancestry.peer_urls.insert(data.record->old_urls().begin(), data.record->old_urls().end());
+    if (FindsQuorum(machine, data.cluster_id, MachinesAt(ancestry.peer_urls))) {
       Record(data, event::QuorumFound{UrlOf(0), std::has_single_bit(data.voters)});
       return true;
     }
     if (server::PhaseOf(*data.record) == FailoverPhase::kChosen)
       TakeOver(machine, advertises.value_or(machine));
-    Record(data, event::Opened{.old_urls = {past.peer_urls.begin(), past.peer_urls.end()}});
+    Record(data, event::Opened{.old_urls = {ancestry.peer_urls.begin(), ancestry.peer_urls.end()}});
   } else if (BarredBy(machine) != 0) {
     return false;
   }
@@ -507,14 +509,14 @@ bool World::Restore(int machine, Step::Kind kind) {
   static absl::flat_hash_map<std::tuple<int, Data, Data, int64_t, bool>, Data> known;
   Data& data = machines_[machine].data;
   const Origin origin = is_copy ? Origin::kCopy : Origin::kRecovery;
-  const uint8_t number = AddHistory(machine, origin);
+  const uint8_t number = AddEpoch(machine, origin);
   const int64_t now = Now() + (kind == Step::kRecoverWithWrongClock ? 100 * kHourMs : 0);
   const auto [entry, is_new] = known.try_emplace({machine, data, backup_, now, is_copy});
   if (is_new) entry->second = Restored(machine, data, backup_, now, number, is_copy);
   const Data& restored = entry->second;
   if (FindsQuorum(machine, restored.cluster_id, MachinesAt(restored.record->old_urls()))) return false;
   data = restored;
-  histories_[number].knew = data.knows;
+  epochs_[number].knew = data.knows;
   data.recorded = data.knows | 1U << number;
   data.origin = origin;
   return true;
@@ -523,11 +525,12 @@ bool World::Restore(int machine, Step::Kind kind) {
 // As FailOverStopped and PlanForcedStart.
 bool World::FailOver(int machine, bool is_forced) {
   Machine& own = machines_[machine];
-  const server::Past past = PastIn(own.data);
-  if (past.cluster_id == 0 || (is_forced && server::PhaseOf(*own.data.record) == FailoverPhase::kCancelled) ||
-      FindsQuorum(machine, own.data.cluster_id, MachinesAt(past.peer_urls)))
+  const server::Ancestry ancestry = AncestryIn(own.data);
+  if (ancestry.cluster_id == 0 ||
+      (is_forced && server::PhaseOf(*own.data.record) == FailoverPhase::kCancelled) ||
+      FindsQuorum(machine, own.data.cluster_id, MachinesAt(ancestry.peer_urls)))
     return false;
-  Record(own.data, event::Chosen{.own = StandingOf(machine),
+  Record(own.data, event::Chosen{.own = StatusMessageOf(machine),
                                  .members = MembersAt(own.data.voters),
                                  .own_id = own.clone_of.value_or(machine) + uint64_t{1},
                                  .is_forced = is_forced});
@@ -542,8 +545,8 @@ bool World::ForceCopy(int machine) {
   // It forgets the side to which it has given way.
   data.knows = data.recorded;
   data.line |= 1U << data.number;
-  data.number = AddHistory(machine, Origin::kCopy);
-  data.history = MakeHistoryId(GenerationOf(data.history) + 1, /*named_late=*/false, data.number * kShuffle);
+  data.number = AddEpoch(machine, Origin::kCopy);
+  data.epoch = MakeEpochId(GenerationOf(data.epoch) + 1, /*named_late=*/false, data.number * kShuffle);
   data.voters = static_cast<uint8_t>(1U << machine);
   data.waiting = 0;
   data.own |= data.voters;
@@ -559,7 +562,7 @@ void World::Move(int from, int to) {
   machines_[to].clone_of.reset();
   data.voters ^= 1U << from | 1U << to;
   // The record of a recovery keeps the address.
-  if (data.past == 0) data.own &= ~(1U << from);
+  if (data.ancestry == 0) data.own &= ~(1U << from);
   data.own |= 1U << to;
   ++data.joins;
 }
@@ -567,9 +570,9 @@ void World::Move(int from, int to) {
 std::vector<Step> World::PossibleSteps() const {
   std::vector<Step> steps = {{Step::kHeal}, {Step::kPowerFailure}};
   // A step begins at most one history, and the check of a way back needs one more.
-  if (last_history_ + 2 >= kMostHistories || writes_ == kMostWrites) return steps;
+  if (last_epoch_ + 2 >= kMostEpochs || writes_ == kMostWrites) return steps;
   const auto is_next = [this](int machine) {
-    return machine == 0 || machine == kFounders || Has(touched_, machine - 1);
+    return machine == 0 || machine == kInitialMembers || Has(touched_, machine - 1);
   };
   for (uint8_t machine = 0; machine < size_; ++machine) {
     if (!is_next(machine) && !Has(touched_, machine)) continue;
@@ -578,16 +581,16 @@ std::vector<Step> World::PossibleSteps() const {
                                   Step::kRecoverWithWrongClock, Step::kCopy, Step::kPrepareRecovery})
       steps.push_back({kind, machine});
     if (own.runs) steps.push_back({Step::kPause, machine});
-    if (own.before.history != 0) steps.push_back({Step::kRollBack, machine});
+    if (own.before.epoch != 0) steps.push_back({Step::kRollBack, machine});
     if (own.clone_of) steps.push_back({Step::kForceAsOriginal, machine});
-    for (uint8_t mover = 0; mover < size_ && !own.runs && machine >= kFounders; ++mover) {
+    for (uint8_t mover = 0; mover < size_ && !own.runs && machine >= kInitialMembers; ++mover) {
       const Machine& other = machines_[mover];
       if (is_next(mover) && Serves(mover) && other.is_cut_off == own.is_cut_off &&
           !Has(other.data.voters, machine))
         steps.push_back({Step::kMove, machine, mover});
     }
-    if (own.data.history == 0) {
-      for (uint8_t source = 0; source < size_ && machine >= kFounders; ++source) {
+    if (own.data.epoch == 0) {
+      for (uint8_t source = 0; source < size_ && machine >= kInitialMembers; ++source) {
         if (machines_[source].runs && is_next(source)) steps.push_back({Step::kClone, machine, source});
       }
       continue;
@@ -602,8 +605,8 @@ std::vector<Step> World::PossibleSteps() const {
     if (!own.runs || std::countr_zero(SideOf(machine)) != machine || !Serves(machine)) continue;
     steps.insert(steps.end(), {{Step::kWrite, machine}, {Step::kBackUp, machine}});
     for (uint8_t other = 0; other < size_; ++other) {
-      if (other >= kFounders && machines_[other].data.history != 0 && !Has(own.data.voters, other) &&
-          std::popcount(SideOf(machine)) >= kFounders)
+      if (other >= kInitialMembers && machines_[other].data.epoch != 0 && !Has(own.data.voters, other) &&
+          std::popcount(SideOf(machine)) >= kInitialMembers)
         steps.push_back({Step::kAdd, machine, other});
       if (machines_[other].runs) continue;
       if (machines_[other].is_cut_off == own.is_cut_off) steps.push_back({Step::kJoin, other, machine});
@@ -652,7 +655,7 @@ bool World::Change(Step step) {
     case Step::kBootSide:
       for (int other = 0; other < size_; ++other) {
         const Data& theirs = machines_[other].data;
-        if (theirs.history == own.data.history && !server::AwaitsFirstService(*theirs.record)) Boot(other);
+        if (theirs.epoch == own.data.epoch && !server::AwaitsFirstService(*theirs.record)) Boot(other);
       }
       break;
     case Step::kCut:
@@ -707,8 +710,8 @@ bool World::Change(Step step) {
     case Step::kBeginService:
       Record(own.data, event::Confirmed{});
       break;
-    case Step::kGiveWay:
-      GiveWay(step.machine, *step.notice);
+    case Step::kShutDown:
+      ShutDown(step.machine, *step.notice);
       break;
   }
   return true;
@@ -722,7 +725,7 @@ bool World::Take(Step step) {
   if (step.IsRare() && !(step.kind == Step::kPause && own.is_paused) && rare_steps_ > 0) --rare_steps_;
   if (step.kind == Step::kStop || (step.kind >= Step::kWipe && step.kind <= Step::kMove)) forget(own);
   const bool replaces_data = step.kind >= Step::kWipe && step.kind <= Step::kJoin;
-  const Data before = replaces_data && own.data.history != 0 && !own.clone_of ? own.data : own.before;
+  const Data before = replaces_data && own.data.epoch != 0 && !own.clone_of ? own.data : own.before;
   if (step.kind >= Step::kStop && step.kind <= Step::kJoin) touched_ |= 1U << step.machine;
   std::array<uint8_t, kMostMachines> joins{};
   for (int machine = 0; machine < size_; ++machine) joins[machine] = machines_[machine].data.joins;

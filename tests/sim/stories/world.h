@@ -25,9 +25,9 @@
 namespace kvd::stories {
 
 inline constexpr int kMostMachines = 5;
-inline constexpr int kMostHistories = 16;
+inline constexpr int kMostEpochs = 16;
 using MachineSet = unsigned;  // one bit for each machine
-using HistorySet = uint16_t;  // one bit for each Data::number
+using EpochSet = uint16_t;    // one bit for each Data::number
 inline constexpr MachineSet kFirstVoters = 0b111;
 
 inline bool Has(unsigned set, int element) {
@@ -38,7 +38,7 @@ enum class Origin : uint8_t { kFirstCluster, kEmpty, kRecovery, kCopy };
 
 // The disk of a machine, or a backup. The records are shared, and live as long as the program.
 struct Data {
-  uint64_t history = 0;  // 0: there are no data
+  uint64_t epoch = 0;  // 0: there are no data
   uint64_t cluster_id = 0;
   int64_t revision = 0;
   const server::Succession* succession = nullptr;
@@ -49,12 +49,12 @@ struct Data {
   // Only the checks read the rest.
   uint16_t writes = 0;  // one bit for each write of the story
   Origin origin = Origin::kFirstCluster;
-  uint8_t number = 0;       // of the history, in the order of the story
-  HistorySet knows = 0;     // the histories of which these data show a trace
-  HistorySet recorded = 0;  // those of them that the last recovery or restore has known or begun
-  HistorySet line = 0;      // those from which they descend
-  HistorySet past = 0;      // those whose claims they may pass on
-  uint8_t own = 0;          // the machines that are members, or that a recovery has dropped
+  uint8_t number = 0;     // of the history, in the order of the story
+  EpochSet knows = 0;     // the histories of which these data show a trace
+  EpochSet recorded = 0;  // those of them that the last recovery or restore has known or begun
+  EpochSet line = 0;      // those from which they descend
+  EpochSet ancestry = 0;  // those whose claims they may pass on
+  uint8_t own = 0;        // the machines that are members, or that a recovery has dropped
   // These data come from a cluster that was founded empty, from a forced copy, or from a restore on a machine that
   // shows no tie to the cluster of the backup.
   bool began_apart = false;
@@ -64,9 +64,9 @@ struct Data {
   friend bool operator==(const Data&, const Data&) = default;
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const Data& data) {
-    return Hash::combine(std::move(hash), data.history, data.cluster_id, data.revision, data.succession,
+    return Hash::combine(std::move(hash), data.epoch, data.cluster_id, data.revision, data.succession,
                          data.record, data.voters, data.waiting, data.joins, data.writes, data.knows,
-                         data.past, data.own);
+                         data.ancestry, data.own);
   }
 };
 
@@ -97,15 +97,15 @@ struct Machine {
 };
 
 // What really has happened to a history.
-struct History {
+struct Epoch {
   Origin origin = Origin::kFirstCluster;
   uint8_t made_on = 0;
-  HistorySet knew = 0;           // the histories of which its first data showed a trace
-  HistorySet has_given_way = 0;  // to these, with at least one member
+  EpochSet knew = 0;           // the histories of which its first data showed a trace
+  EpochSet has_shut_down = 0;  // to these, with at least one member
 
   template <typename Hash>
-  friend Hash AbslHashValue(Hash hash, const History& one) {
-    return Hash::combine(std::move(hash), one.origin, one.made_on, one.knew, one.has_given_way);
+  friend Hash AbslHashValue(Hash hash, const Epoch& one) {
+    return Hash::combine(std::move(hash), one.origin, one.made_on, one.knew, one.has_shut_down);
   }
 };
 
@@ -139,12 +139,12 @@ struct Step {
     kPowerFailure,
     // Judgements.
     kBeginService,
-    kGiveWay,
+    kShutDown,
   };
   Kind kind = kHeal;
   uint8_t machine = 0;
   uint8_t other = 0;
-  const Notice* notice = nullptr;  // of kGiveWay
+  const Notice* notice = nullptr;  // of kShutDown
 
   bool IsJudgement() const { return kind >= kBeginService; }
   bool IsRare() const {
@@ -172,7 +172,7 @@ class World {
 
   int size() const { return size_; }
   const Machine& operator[](int machine) const { return machines_[machine]; }
-  const History& history(int number) const { return histories_[number]; }
+  const Epoch& epoch(int number) const { return epochs_[number]; }
   // Whether a majority has gone back in its own history, and has used a revision again. No member can notice that.
   bool has_forked() const { return has_forked_; }
   bool Serves(int machine) const;
@@ -180,7 +180,7 @@ class World {
   bool Reach(int a, int b) const;
   // Whether `caller` sends its notices to the address of `called`.
   bool Calls(int caller, int called) const;
-  const kvdpb::Standing& StandingOf(int machine) const;
+  const kvdpb::Standing& StatusMessageOf(int machine) const;
   // The machines whose sides keep this one from an ordinary start.
   MachineSet BarredBy(int machine) const;
   // Whether this machine reaches a member of its own history that has a leader.
@@ -190,8 +190,8 @@ class World {
 
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const World& world) {
-    return Hash::combine(std::move(hash), world.machines_, world.backup_, world.histories_, world.writes_,
-                         world.last_history_, world.rare_steps_, world.has_forked_);
+    return Hash::combine(std::move(hash), world.machines_, world.backup_, world.epochs_, world.writes_,
+                         world.last_epoch_, world.rare_steps_, world.has_forked_);
   }
 
  private:
@@ -200,10 +200,10 @@ class World {
   int64_t Now() const;
   bool FindsQuorum(int machine, uint64_t cluster_id, MachineSet addresses) const;
   Notices FreshNotices(int machine) const;
-  bool GivesWay(int machine, const Notice& notice) const;
+  bool MustShutDown(int machine, const Notice& notice) const;
   void Replicate();
   void Listen();
-  uint8_t AddHistory(int machine, Origin origin);
+  uint8_t AddEpoch(int machine, Origin origin);
   bool Boot(int machine, std::optional<int> advertises = std::nullopt);
   bool Found(int machine);
   void TakeOver(int machine, int advertises);
@@ -211,17 +211,17 @@ class World {
   bool FailOver(int machine, bool is_forced);
   bool ForceCopy(int machine);
   void Move(int from, int to);
-  void GiveWay(int machine, const Notice& notice);
+  void ShutDown(int machine, const Notice& notice);
   bool Change(Step step);
 
   std::array<Machine, kMostMachines> machines_;
   Data backup_;
-  std::array<History, kMostHistories> histories_;
-  std::array<int64_t, kMostHistories> last_written_{};  // revisions
+  std::array<Epoch, kMostEpochs> epochs_;
+  std::array<int64_t, kMostEpochs> last_written_{};  // revisions
   bool has_forked_ = false;
   uint8_t size_;
   uint8_t writes_ = 0;
-  uint8_t last_history_ = 0;
+  uint8_t last_epoch_ = 0;
   uint8_t rare_steps_ = 0;  // that are left
   uint8_t touched_ = 0;     // a MachineSet
 };

@@ -11,10 +11,10 @@ namespace {
 using ::testing::HasSubstr;
 
 // Three members of etcd, of which the last one is to be replaced.
-MigrateState WithRecord(uint64_t history) {
+MigrateState WithRecord(uint64_t epoch) {
   MigrateState state;
   state.cluster_id = 0xc;
-  state.history = history;
+  state.epoch = epoch;
   state.leader = 1;
   for (uint64_t id = 1; id <= 3; ++id) {
     MigrateMember& member = state.members.emplace_back();
@@ -33,7 +33,7 @@ MigrateState WithRecord(uint64_t history) {
 TEST(MigrateRecord, OfAnotherClusterOrHistory_IsForeign) {
   MigrateState state = WithRecord(0xa);
   EXPECT_EQ(WhyRecordIsForeign(state), "");
-  state.history = 0xb;
+  state.epoch = 0xb;
   EXPECT_THAT(WhyRecordIsForeign(state), HasSubstr("history a, and this is b"));
   state.cluster_id = 0xd;
   EXPECT_THAT(WhyRecordIsForeign(state), HasSubstr("cluster c, and this is d"));
@@ -41,10 +41,10 @@ TEST(MigrateRecord, OfAnotherClusterOrHistory_IsForeign) {
 
 TEST(MigrateRecord, HistoryThatComesOrGoesWithTheMembersOfKvd_IsNotForeign) {
   MigrateState to_kvd = WithRecord(0);
-  to_kvd.history = 0xa;
+  to_kvd.epoch = 0xa;
   EXPECT_EQ(WhyRecordIsForeign(to_kvd), "");
   MigrateState to_etcd = WithRecord(0xa);
-  to_etcd.history = 0;
+  to_etcd.epoch = 0;
   EXPECT_EQ(WhyRecordIsForeign(to_etcd), "");
 }
 

@@ -16,7 +16,7 @@
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_file.h"
 #include "server/lease/lease_record.h"
-#include "server/membership/history.h"
+#include "server/membership/epoch.h"
 #include "server/replica/alarms.h"
 #include "server/replica/apply_level.h"
 #include "server/replica/fence.h"
@@ -190,14 +190,14 @@ TEST_F(KvutlTest, Restore_DropsFencesAndCorruptAlarms_AndKeepsTheRest) {
   using storage::Table;
   const std::string fence = server::EncodeLeaseKey(server::FenceOf(0xa));
   const std::string level = server::EncodeLeaseKey(server::LeaseOfApplyLevel(1));
-  const std::string history = server::EncodeLeaseKey(server::LeaseOfGeneration(1));
+  const std::string epoch = server::EncodeLeaseKey(server::LeaseOfGeneration(1));
   const std::string of_client = server::EncodeLeaseKey(0x80000001);
   const std::string corrupt = server::Alarms::Encode({0xa, server::AlarmType::kCorrupt});
   const std::string full = server::Alarms::Encode({0xa, server::AlarmType::kNoSpace});
   {
     const server::MemberDisk::State state = Start(In("member1"));
     storage::ApplyBatch batch = state.store->BeginApply();
-    for (const std::string& lease : {fence, level, history, of_client})
+    for (const std::string& lease : {fence, level, epoch, of_client})
       batch.PutTable(Table::kLease, lease, "x");
     for (const std::string& alarm : {corrupt, full}) batch.PutTable(Table::kAlarm, alarm, "");
     batch.Commit({.index = 2, .term = 1});
@@ -211,7 +211,7 @@ TEST_F(KvutlTest, Restore_DropsFencesAndCorruptAlarms_AndKeepsTheRest) {
   EXPECT_FALSE(state.store->GetTable(Table::kLease, fence, &value));
   EXPECT_FALSE(state.store->GetTable(Table::kAlarm, corrupt, &value));
   EXPECT_TRUE(state.store->GetTable(Table::kAlarm, full, &value));
-  for (const std::string& lease : {level, history, of_client}) {
+  for (const std::string& lease : {level, epoch, of_client}) {
     EXPECT_TRUE(state.store->GetTable(Table::kLease, lease, &value));
   }
 }

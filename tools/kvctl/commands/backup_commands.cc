@@ -6,7 +6,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/archive/catalogue.h"
-#include "server/archive/histories.h"
+#include "server/archive/epochs.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
 #include "table.h"
@@ -18,7 +18,7 @@ namespace archive = server::archive;
 
 struct Line {
   std::string timeline;
-  std::string history;
+  std::string epoch;
   archive::Range range;
 };
 
@@ -42,7 +42,7 @@ absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::os
     }
     const std::vector<archive::Range> ranges = archive::RestorableRanges(timeline);
     for (const archive::Range& range : ranges)
-      lines.push_back({name.ToString(), archive::ShownHistory(timeline.history), range});
+      lines.push_back({name.ToString(), archive::ShownEpoch(timeline.epoch), range});
     std::string& warning = warning_of_cluster[name.cluster_id];
     warning.clear();
     if (const absl::Status whole = archive::CheckReachesEnd(timeline, ranges); !whole.ok()) {
@@ -84,7 +84,7 @@ class BackupListCommand final : public Command {
       for (const Line& line : *lines) {
         rows.push_back({archive::ShownTime(line.range.first.time), archive::ShownTime(line.range.last.time),
                         base::StrCat(line.range.first.revision), base::StrCat(line.range.last.revision),
-                        line.timeline, line.history});
+                        line.timeline, line.epoch});
       }
       session.out() << RenderTable({"from", "to", "first revision", "last revision", "timeline", "history"},
                                    rows);
@@ -102,7 +102,7 @@ class BackupListCommand final : public Command {
       out << separator << R"({"from":")" << archive::ShownTime(line.range.first.time) << R"(","to":")"
           << archive::ShownTime(line.range.last.time) << R"(","firstRevision":)" << line.range.first.revision
           << R"(,"lastRevision":)" << line.range.last.revision << R"(,"timeline":")" << line.timeline
-          << R"(","history":")" << line.history << "\"}";
+          << R"(","history":")" << line.epoch << "\"}";
       separator = ",";
     }
     out << "]\n";

@@ -10,7 +10,7 @@
 #include "absl/time/clock.h"
 #include "base/strings.h"
 #include "commands/quorum_check.h"
-#include "members/member_history.h"
+#include "members/member_epoch.h"
 
 namespace kvd::ctl {
 namespace {
@@ -40,7 +40,7 @@ Status LogInAnywhere(Client& client) {
 absl::StatusOr<std::vector<BackupCandidate>> UsableEndpoints(Client& client) {
   std::vector<BackupCandidate> usable;
   std::vector<std::string> reasons;
-  std::set<uint64_t> clusters, histories;
+  std::set<uint64_t> clusters, epochs;
   for (const std::string& endpoint : client.endpoints()) {
     BackupCandidate candidate{{endpoint, {}}};
     const Status asked = client.Probe(endpoint, &candidate.status);
@@ -49,14 +49,14 @@ absl::StatusOr<std::vector<BackupCandidate>> UsableEndpoints(Client& client) {
       continue;
     }
     clusters.insert(candidate.status.header().cluster_id());
-    if (const uint64_t history = HistoryIn(candidate.status); history != 0) histories.insert(history);
+    if (const uint64_t epoch = EpochIn(candidate.status); epoch != 0) epochs.insert(epoch);
     usable.push_back(std::move(candidate));
   }
   if (usable.empty()) {
     return absl::UnavailableError(
         base::StrCat("no endpoint can give a backup (", absl::StrJoin(reasons, "; "), ")"));
   }
-  if (clusters.size() > 1 || histories.size() > 1) {
+  if (clusters.size() > 1 || epochs.size() > 1) {
     return absl::FailedPreconditionError(base::StrCat("the endpoints belong to different ",
                                                       clusters.size() > 1 ? "clusters" : "histories",
                                                       "; pass only those of the cluster to save"));

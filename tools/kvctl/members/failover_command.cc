@@ -10,7 +10,7 @@
 #include "common/formats/member_word.h"
 #include "go_format.h"
 #include "members/member_changes.h"
-#include "members/member_history.h"
+#include "members/member_epoch.h"
 #include "server/config/kubeadm.h"
 #include "status/cluster_facts.h"
 #include "table.h"
@@ -118,7 +118,7 @@ class FailoverCommand final : public Command {
         lost_.push_back(member);
         continue;
       }
-      if (!survivors_.empty() && member.history != survivors_[0].member.history)
+      if (!survivors_.empty() && member.epoch != survivors_[0].member.epoch)
         return Fail(kExitError,
                     "the members are of different histories, as after a failover; see `kvctl status`");
       Survivor& survivor = survivors_.emplace_back(Survivor{member});
@@ -224,7 +224,7 @@ class FailoverCommand final : public Command {
       etcdserverpb::StatusResponse status;
       etcdserverpb::MemberListResponse list;
       if (!(*client)->Probe(chosen.endpoint, &status).ok()) continue;
-      if (HistoryIn(status) == chosen.history) {
+      if (EpochIn(status) == chosen.epoch) {
         if (base::SteadyNow() < has_exited || status.leader() == 0 || !changes.List(&list).ok()) continue;
         return Fail(kExitError,
                     base::StrCat("the failover was cancelled, because the cluster has a quorum again; ",

@@ -15,7 +15,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "kvdpb/care.pb.h"
-#include "members/data_aside.h"
+#include "members/data_renaming.h"
 #include "members/member_changes.h"
 #include "members/member_names.h"
 #include "members/member_role.h"
@@ -321,7 +321,7 @@ class RecoverCommand final : public Command {
     }
     // After an interruption, the directory may be that of the new learner.
     if (!runs_at && !in_use) {
-      if (Exit exit = MoveAside(walk); !exit.ok()) return exit;
+      if (Exit exit = RenameOwnData(walk); !exit.ok()) return exit;
     }
     if (!id.has_value()) {
       if (Status status = walk.Add(urls, &id.emplace()); !status.ok()) {
@@ -351,7 +351,7 @@ class RecoverCommand final : public Command {
   // run has moved aside. A member that was removed on purpose has none. Changes nothing if there is no such trace.
   void FindEarlierRun(const MemberListResponse& list, std::string* name, std::vector<std::string>* urls) {
     if (HasMemberData(data_dir_) && !IsInUse(data_dir_, wal_dir_)) return;
-    std::vector<server::Member> owners = OwnersOfDataAside(data_dir_, list.header().cluster_id());
+    std::vector<server::Member> owners = OwnersOfRenamedData(data_dir_, list.header().cluster_id());
     std::erase_if(owners,
                   [name](const server::Member& one) { return one.name != *name && Hex(one.id) != *name; });
     const auto has_moved = [&owners](const server::Member& one) {
@@ -421,7 +421,7 @@ class RecoverCommand final : public Command {
   }
 
   // The old data are moved and not deleted, because the operator may need them.
-  Exit MoveAside(Walk& walk) const {
+  Exit RenameOwnData(Walk& walk) const {
     std::error_code ignored;
     const bool has_log =
         !data_dir_.empty() &&
@@ -429,10 +429,10 @@ class RecoverCommand final : public Command {
     if (data_dir_.empty()) {
       walk.Say() << "move its data directory aside, on its own machine: mv -T --backup=numbered "
                     "DATA-DIR/member DATA-DIR/member.broken\n";
-    } else if (Exit exit = Report(walk, MoveDataAside(data_dir_)); !exit.ok()) {
+    } else if (Exit exit = Report(walk, RenameData(data_dir_)); !exit.ok()) {
       return exit;
     }
-    if (!wal_dir_.empty()) return Report(walk, MoveLogAside(wal_dir_));
+    if (!wal_dir_.empty()) return Report(walk, RenameLog(wal_dir_));
     if (!has_log) walk.Note() << "if it has a --wal-dir, move the files in that directory aside too\n";
     walk.Flush();
     return Success();

@@ -59,7 +59,7 @@ std::string HostOf(const etcdserverpb::Member& member) {
 }
 
 std::string WhoIsMissing(const MigrateState& state) {
-  const MigrateMember* successor = state.Successor();
+  const MigrateMember* successor = state.NewMember();
   if (!state.replacement.has_value() || (successor != nullptr && !successor->listed.islearner())) {
     return "No member is missing.";
   }
@@ -249,8 +249,8 @@ class Migration {
     if (left.empty() && !state.replacement.has_value()) return Finished(state);
     out() << "\nThese members would be replaced, one after the other:\n";
     for (const MigrateMember* member : left) {
-      const bool is_successor = member == state.Successor();
-      const etcdserverpb::Member& old = is_successor ? state.replacement->old : member->listed;
+      const bool is_new_member = member == state.NewMember();
+      const etcdserverpb::Member& old = is_new_member ? state.replacement->old : member->listed;
       ShowStop(state, old);
       ShowStart(state, old);
       plan.Add(Node::Map("", {Node::Text("name", old.name()), Node::Text("host", HostOf(old)),

@@ -12,7 +12,7 @@
 #include "go_format.h"
 #include "grpc/health/v1/health.pb.h"
 #include "members/member_changes.h"
-#include "members/member_history.h"
+#include "members/member_epoch.h"
 #include "migrate/migrate_record.h"
 #include "server/api/health_service.h"
 
@@ -82,7 +82,7 @@ absl::StatusOr<MigrateState> MigrateObserver::Observe() {
   if (absl::Status status = CheckReplacement(&state); !status.ok()) return status;
   // A member that has not started has not said yet where it serves clients. The call has the operator's
   // credentials, so it goes to the URLs of a record only after the check.
-  const MigrateMember* successor = state.Successor();
+  const MigrateMember* successor = state.NewMember();
   for (MigrateMember& member : state.members) {
     if (&member != successor || !member.listed.clienturls().empty()) continue;
     const auto& urls = state.replacement->old.clienturls();
@@ -180,7 +180,7 @@ absl::Status MigrateObserver::ReadAlarms(MigrateState* state) {
 // leader of etcd that authenticates refuses a promotion that kvd 0.3 passes on.
 absl::Status MigrateObserver::LeaveReplacedMember(const MigrateState& state) {
   std::vector<std::string> endpoints;
-  const MigrateMember* successor = state.Successor();
+  const MigrateMember* successor = state.NewMember();
   for (const MigrateMember& member : state.members) {
     if (member.listed.islearner() || member.endpoint.empty() || &member == successor) continue;
     if (state.replacement.has_value() && member.listed.id() == state.replacement->old.id()) continue;
@@ -218,9 +218,9 @@ void MigrateObserver::Ask(const std::vector<std::string>& urls, MigrateMember* m
     return;
   }
   member->problem.clear();
-  if (const uint64_t history = HistoryIn(status); history != 0) {
-    if (state->history == 0) state->history = history;
-    if (state->history != history) {
+  if (const uint64_t epoch = EpochIn(status); epoch != 0) {
+    if (state->epoch == 0) state->epoch = epoch;
+    if (state->epoch != epoch) {
       state->refusal = "the members are of different histories; `kvctl status` says what to do";
     }
   }

@@ -91,7 +91,7 @@ MigrateStep RemoveOld(const MigrateState& state, const MigrateMember& old, Serve
 
 MigrateStep ContinueReplacement(const MigrateState& state, ServerProgram to) {
   if (const MigrateMember* old = state.Find(state.replacement->old.id())) return RemoveOld(state, *old, to);
-  const MigrateMember* added = state.Successor();
+  const MigrateMember* added = state.NewMember();
   if (added == nullptr) return {Kind::kAdd};
   const uint64_t id = added->listed.id();
   if (!added->listed.islearner()) {
@@ -181,7 +181,7 @@ std::string ReplacementToJson(const Replacement& replacement) {
   return base::Json{
       {"to", ProgramName(replacement.to)},
       {"cluster", Hex(replacement.cluster_id)},
-      {"history", Hex(replacement.history)},
+      {"history", Hex(replacement.epoch)},
       {"members", members},
       {"id", Hex(old.id())},
       {"name", old.name()},
@@ -217,11 +217,11 @@ absl::StatusOr<Replacement> ReplacementFromJson(std::string_view json) {
   if (result.old.peerurls().empty()) return bad;
   if (!value->contains("cluster")) return result;
   const absl::StatusOr<uint64_t> cluster = ParseGoUint(text("cluster"), 16);
-  const absl::StatusOr<uint64_t> history = ParseGoUint(text("history"), 16);
-  if (!cluster.ok() || !history.ok() || !value->contains("members") || !(*value)["members"].is_array())
+  const absl::StatusOr<uint64_t> epoch = ParseGoUint(text("history"), 16);
+  if (!cluster.ok() || !epoch.ok() || !value->contains("members") || !(*value)["members"].is_array())
     return bad;
   result.cluster_id = *cluster;
-  result.history = *history;
+  result.epoch = *epoch;
   for (const base::Json& member : (*value)["members"]) {
     const absl::StatusOr<uint64_t> other =
         ParseGoUint(member.is_string() ? member.get<std::string>() : "", 16);
@@ -238,7 +238,7 @@ const MigrateMember* MigrateState::Find(uint64_t id) const {
   return nullptr;
 }
 
-const MigrateMember* MigrateState::Successor() const {
+const MigrateMember* MigrateState::NewMember() const {
   if (!replacement.has_value()) return nullptr;
   const auto& urls = replacement->old.peerurls();
   for (const MigrateMember& member : members) {
@@ -251,7 +251,7 @@ const MigrateMember* MigrateState::Successor() const {
 }
 
 Replacement ReplacementOf(const MigrateState& state, const Member& old, ServerProgram to) {
-  Replacement replacement{to, old, state.cluster_id, state.history};
+  Replacement replacement{to, old, state.cluster_id, state.epoch};
   for (const MigrateMember& member : state.members) replacement.members.push_back(member.listed.id());
   return replacement;
 }
@@ -288,7 +288,7 @@ std::vector<std::string> StartFlags(const MigrateState& state, const Member& old
   MemberChanges::Members members;
   int64_t data_bytes = 0;
   uint64_t id = old.id();
-  const MigrateMember* successor = state.Successor();
+  const MigrateMember* successor = state.NewMember();
   if (successor != nullptr) id = successor->listed.id();
   for (const MigrateMember& member : state.members) {
     *members.Add() = member.listed;

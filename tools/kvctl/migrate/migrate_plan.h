@@ -42,7 +42,7 @@ struct Replacement {
   etcdserverpb::Member old;
   // Where the record was written: a backup takes the key to other clusters. kvd 0.2.0 records none of these.
   uint64_t cluster_id = 0;
-  uint64_t history = 0;             // also 0 while no member tells one, as in a cluster of etcd
+  uint64_t epoch = 0;               // also 0 while no member tells one, as in a cluster of etcd
   std::vector<uint64_t> members{};  // their IDs
 };
 inline constexpr std::string_view kReplacementKey = "/_kvctl/migrate";
@@ -58,12 +58,12 @@ struct MigrateState {
   std::string downgrade_target;     // "3.6.0" while a downgrade is enabled
   std::optional<Replacement> replacement;
   uint64_t cluster_id = 0;
-  uint64_t history = 0;  // 0 if no member tells one
-  std::string refusal;   // why nothing may be done; `replacement` is empty then
+  uint64_t epoch = 0;   // 0 if no member tells one
+  std::string refusal;  // why nothing may be done; `replacement` is empty then
 
   const MigrateMember* Find(uint64_t id) const;
   // The new member in the place of the one in `replacement`; null if it is not added yet.
-  const MigrateMember* Successor() const;
+  const MigrateMember* NewMember() const;
 };
 
 struct MigrateStep {

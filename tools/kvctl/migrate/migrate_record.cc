@@ -23,9 +23,9 @@ std::string WhyRecordIsForeign(const MigrateState& state) {
     return base::StrCat("it was written in the cluster ", Hex(record.cluster_id), ", and this is ",
                         Hex(state.cluster_id));
   }
-  if (record.history != 0 && state.history != 0 && record.history != state.history) {
-    return base::StrCat("it was written in the history ", Hex(record.history), ", and this is ",
-                        Hex(state.history));
+  if (record.epoch != 0 && state.epoch != 0 && record.epoch != state.epoch) {
+    return base::StrCat("it was written in the history ", Hex(record.epoch), ", and this is ",
+                        Hex(state.epoch));
   }
   const MigrateMember* old = state.Find(record.old.id());
   if (old == nullptr) return "";
@@ -39,16 +39,16 @@ std::string WhyRecordIsForeign(const MigrateState& state) {
 
 bool RestsOnRecord(const MigrateState& state) {
   if (state.Find(state.replacement->old.id()) != nullptr) return false;
-  const MigrateMember* successor = state.Successor();
+  const MigrateMember* successor = state.NewMember();
   return successor == nullptr || successor->listed.islearner() || successor->listed.clienturls().empty();
 }
 
 std::string WhyRecordIsUnproven(const MigrateState& state) {
   const Replacement& record = *state.replacement;
   // Somebody has added a member with these peer URLs to this cluster.
-  if (state.Successor() != nullptr) return "";
+  if (state.NewMember() != nullptr) return "";
   if (record.cluster_id == 0) return "an earlier version of kvctl wrote it, and it does not name its cluster";
-  if (record.history != 0 && record.history == state.history) return "";
+  if (record.epoch != 0 && record.epoch == state.epoch) return "";
   // A restore with the first URLs has the cluster's ID, and the first members instead of later ones.
   const bool same_members =
       state.members.size() + 1 == record.members.size() &&

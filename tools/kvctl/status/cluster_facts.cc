@@ -16,7 +16,7 @@
 #include "base/url_parts.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/care.pb.h"
-#include "members/member_history.h"
+#include "members/member_epoch.h"
 #include "members/member_role.h"
 #include "status/member_page.h"
 
@@ -67,7 +67,7 @@ void AskMember(Client& client, MemberFacts* member) {
   Presence presence = Presence::kResponse;
   const Status status = client.Probe(member->endpoint, &response, &presence);
   if (status.ok()) {
-    member->history = HistoryIn(response);
+    member->epoch = EpochIn(response);
     member->status = std::move(response);
   } else {
     member->error = ConnectionError(status);
@@ -87,7 +87,7 @@ void AskOtherEndpoints(Client& client, ClusterFacts* facts) {
     AskMember(client, &other);
     const auto is_same = [&other](const MemberFacts& member) {
       return member.status && member.status->header().member_id() == other.status->header().member_id() &&
-             member.history == other.history;
+             member.epoch == other.epoch;
     };
     if (other.status ? std::ranges::none_of(facts->members, is_same) : other.has_failed)
       facts->unlisted.push_back(std::move(other));

@@ -32,7 +32,7 @@ Node StatusOfMember(const MemberFacts& member) {
            Node::Text("role", RoleForScripts(member)), BoolNode("responds", member.status.has_value()),
            BoolNode("leader", status.leader() == member.id), TextOrNull("version", status.version()),
            TextOrNull("program", member.program), figure("bytes", status.dbsize()),
-           figure("revision", status.header().revision()), IdNode("history", member.history),
+           figure("revision", status.header().revision()), IdNode("history", member.epoch),
            priority ? CountNode("leaderPriority", *priority) : NullNode("leaderPriority")});
 }
 
@@ -73,7 +73,7 @@ void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream&
     rows.push_back({NameOf(member), member.endpoint, RoleOf(member), answers ? member.status->version() : "",
                     answers ? HumanBytes(static_cast<uint64_t>(member.status->dbsize())) : "",
                     answers ? std::to_string(member.status->header().revision()) : "", member.program,
-                    base::HexId(member.id), member.history == 0 ? "" : base::HexId(member.history)});
+                    base::HexId(member.id), member.epoch == 0 ? "" : base::HexId(member.epoch)});
   }
   PrintColumns(std::move(rows), out);
   if (report.copies_are_back) out << "\nAll copies of the data are back since the last recovery.\n";

@@ -8,7 +8,7 @@
 #include "base/strings.h"
 #include "base/url_parts.h"
 #include "server/config/cluster_file.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 #include "status/member_page.h"
 
 namespace kvd::ctl {

@@ -11,7 +11,7 @@
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
 #include "common/formats/leader_fields.h"
-#include "common/formats/status_history.h"
+#include "common/formats/status_epoch.h"
 #include "go_format.h"
 
 namespace kvd::ctl {
@@ -29,7 +29,7 @@ std::optional<uint64_t> LeaderNumber(std::string_view message, uint32_t field) {
 etcdserverpb::MoveLeaderRequest MoveLeaderRequestWithHold() {
   etcdserverpb::MoveLeaderRequest request;
   etcdserverpb::MoveLeaderRequest::GetReflection()->MutableUnknownFields(&request)->AddVarint(
-      kStatusHistoryField, 1);
+      kStatusEpochField, 1);
   return request;
 }
 

@@ -10,9 +10,9 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "server/archive/catalogue.h"
-#include "server/archive/histories.h"
+#include "server/archive/epochs.h"
 #include "server/archive/recovery_plan.h"
-#include "server/recovery/recovery.h"
+#include "server/recovery/archive_replay.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "undo/scratch.h"
@@ -67,11 +67,11 @@ class JournalFiller final : public server::ReplayObserver {
     const auto interval = base::KeyInterval::FromRequest(selection_.key(), selection_.range_end());
     for (int64_t next = first + 1; next <= store.current_revision();) {
       if (absl::Status on = Scratch::GoOn(); !on.ok()) return on;
-      const storage::EventHistory history = store.Events(interval, {.from_revision = next});
-      if (history.error != storage::StoreError::kNone)
+      const storage::EventHistory epoch = store.Events(interval, {.from_revision = next});
+      if (epoch.error != storage::StoreError::kNone)
         return absl::DataLossError("the history in a base cannot be read");
-      for (const storage::Event& event : history.events) OnChange(event, "");
-      next = history.next_revision;
+      for (const storage::Event& event : epoch.events) OnChange(event, "");
+      next = epoch.next_revision;
     }
     return absl::OkStatus();
   }
@@ -242,7 +242,7 @@ class ArchiveSource final : public Source {
  private:
   bool IsOwn(const archive::Timeline& timeline) const {
     return context_.cluster && timeline.name.cluster_id == context_.cluster->id() &&
-           !timeline.IsOfOtherHistoryThan(context_.cluster->history());
+           !timeline.IsOfOtherEpochThan(context_.cluster->epoch());
   }
 
   // The timeline that a restore would take. Later reads stay in it, because revisions can repeat in another one.
@@ -261,7 +261,7 @@ class ArchiveSource final : public Source {
         base::StrCat(description(),
                      " is of another cluster, or from before a restore or failover: this cluster has the ID ",
                      base::HexId(context_.cluster->id()), " and the history ",
-                     archive::ShownHistory(context_.cluster->history()),
+                     archive::ShownEpoch(context_.cluster->epoch()),
                      ". To read it anyway, add --other-cluster and ", archive::DescribeChoices(offered)));
   }
 
@@ -274,9 +274,8 @@ class ArchiveSource final : public Source {
                                                      target_->url(), " at the same time; choose one with ",
                                                      archive::DescribeChoices(choices)));
     }
-    std::erase_if(chosen, [&](const archive::Timeline* timeline) {
-      return timeline->IsOfOtherHistoryThan(last.history);
-    });
+    std::erase_if(
+        chosen, [&](const archive::Timeline* timeline) { return timeline->IsOfOtherEpochThan(last.epoch); });
     // Where no history is recorded, a restore shows in its revisions: they go back.
     for (size_t i = chosen.size() - 1; i > 0; --i) {
       const archive::Timeline& before = *chosen[i - 1];
@@ -284,7 +283,7 @@ class ArchiveSource final : public Source {
           before.segments.back().revision <= chosen[i]->bases.front().mark.revision) {
         continue;
       }
-      if (before.history != 0 && chosen[i]->history != 0) continue;
+      if (before.epoch != 0 && chosen[i]->epoch != 0) continue;
       chosen.erase(chosen.begin(), chosen.begin() + static_cast<ptrdiff_t>(i));
       break;
     }

@@ -97,7 +97,7 @@ class DeletionFinder {
   bool namespace_was_marked() const { return namespace_was_marked_; }
 
   // REQUIRES: first_revision()
-  void Describe(Past& past) const {
+  void Describe(Ancestry& past) const {
     past.reason = selection_.is_namespace()
                       ? base::StrCat("before the namespace was deleted", ShownStepTime(*of_namespace_))
                       : base::StrCat("before the ", all_.last()->ToString());
@@ -192,7 +192,7 @@ class DeletionFinder {
   bool namespace_was_marked_ = false;  // at the beginning
 };
 
-absl::Status TakeState(int64_t revision, Past& past) {
+absl::Status TakeState(int64_t revision, Ancestry& past) {
   const auto journal = std::find_if(past.journals.begin(), past.journals.end(), [&](const Journal& j) {
     return j.first() <= revision && revision <= j.last();
   });
@@ -244,7 +244,7 @@ absl::StatusOr<Loss> FindLoss(const SourceContext& context, const State& state, 
 }
 
 // For a deletion that came after the backup was made. REQUIRES: `past` has the last state of the file.
-absl::Status DescribeEndOfBackup(Past& past) {
+absl::Status DescribeEndOfBackup(Ancestry& past) {
   past.reason = "the last state in the backup";
   past.warnings.emplace_back(
       "the deletion came after the backup was made. Changes between the two are not brought back, and keys "
@@ -258,7 +258,7 @@ std::string ChoiceBefore(const Deletion& deletion) {
 }
 
 // The backup may have been made in the middle of a series of deletions. REQUIRES: as DescribeEndOfBackup
-absl::Status WarnOfOpenSeries(const Selection& selection, GoneLeases& gone_leases, Past& past) {
+absl::Status WarnOfOpenSeries(const Selection& selection, GoneLeases& gone_leases, Ancestry& past) {
   if (HasOneKeyToDelete(selection)) return absl::OkStatus();
   DeletionFinder finder(selection, gone_leases);
   if (absl::Status scanned = finder.Scan(past.journals); !scanned.ok()) return scanned;
@@ -322,7 +322,7 @@ absl::Status NoDeletion(const SourceContext& context, const Source& source, int6
 }  // namespace
 
 absl::Status FindStateBeforeDeletion(const SourceContext& context, Source& source, bool without_lease,
-                                     Past& past) {
+                                     Ancestry& past) {
   const absl::StatusOr<std::vector<int64_t>> parts = source.FindParts();
   if (!parts.ok()) return parts.status();
   if (absl::Status whole = source.CheckEnd(); !whole.ok()) return whole;

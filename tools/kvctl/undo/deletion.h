@@ -20,7 +20,7 @@
 namespace kvd::ctl::undo {
 
 // The state to which keys go back.
-struct Past {
+struct Ancestry {
   std::deque<Journal> journals;  // `state` points into them
   State state;
   int64_t revision = 0;
@@ -32,6 +32,6 @@ struct Past {
 // without a deletion; kDataLoss if a later one may be in a gap of the source; kFailedPrecondition if the result
 // depends on whether keys have expired or were deleted.
 absl::Status FindStateBeforeDeletion(const SourceContext& context, Source& source, bool without_lease,
-                                     Past& past);
+                                     Ancestry& past);
 
 }  // namespace kvd::ctl::undo

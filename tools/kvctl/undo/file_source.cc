@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
-#include "server/membership/history.h"
+#include "server/membership/epoch.h"
 #include "storage/image/image_reader.h"
 #include "storage/records.h"
 #include "undo/source.h"
@@ -18,13 +18,13 @@ namespace {
 using storage::image::ImageReader;
 
 // 0 for any other lease. `record`: {1 ID, 2 TTL}.
-uint64_t HistoryOfLeaseRecord(std::string_view record) {
+uint64_t EpochOfLeaseRecord(std::string_view record) {
   int64_t id = 0, ttl = 0;
   for (base::FieldReader reader(record); reader.Next();) {
     if (reader.field() == 1) id = static_cast<int64_t>(reader.varint());
     if (reader.field() == 2) ttl = static_cast<int64_t>(reader.varint());
   }
-  return server::HistoryOfLease(id, ttl);
+  return server::EpochOfLease(id, ttl);
 }
 
 class FileSource final : public Source {
@@ -86,9 +86,9 @@ class FileSource final : public Source {
 
   // A backup has no cluster ID. Without the IDs of the histories, a common member shows the cluster.
   absl::Status CheckOrigin(const LiveCluster& cluster) const {
-    uint64_t history = 0;
+    uint64_t epoch = 0;
     absl::Status read = Visit("lease", [&](std::string_view, std::string_view record) {
-      history = std::max(history, HistoryOfLeaseRecord(record));
+      epoch = std::max(epoch, EpochOfLeaseRecord(record));
     });
     if (!read.ok()) return read;
     const auto refusal = [&](const std::string& reason) {
@@ -96,10 +96,10 @@ class FileSource final : public Source {
           description(), " is of another cluster, or from before a restore or failover: ", reason,
           "; --other-cluster takes it anyway"));
     };
-    if (history != 0 && cluster.history() != 0) {
-      if (history == cluster.history()) return absl::OkStatus();
+    if (epoch != 0 && cluster.epoch() != 0) {
+      if (epoch == cluster.epoch()) return absl::OkStatus();
       return refusal(
-          base::StrCat("its history is ", base::HexId(history), ", not ", base::HexId(cluster.history())));
+          base::StrCat("its history is ", base::HexId(epoch), ", not ", base::HexId(cluster.epoch())));
     }
     const absl::StatusOr<std::set<uint64_t>> members = cluster.MemberIds();
     if (!members.ok()) return members.status();

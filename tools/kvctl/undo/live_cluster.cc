@@ -2,7 +2,7 @@
 
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "members/member_history.h"
+#include "members/member_epoch.h"
 
 namespace kvd::ctl::undo {
 
@@ -28,10 +28,10 @@ absl::StatusOr<LiveCluster> LiveCluster::Ask(Client& client, const Selection& se
   cluster.id_ = counted.header().cluster_id();
   cluster.revision_ = counted.header().revision();
   etcdserverpb::StatusResponse status;
-  const absl::Status asked = StatusOfCall(client.Call(StatusRequestWithHistory(), &status, Retry::kRead));
+  const absl::Status asked = StatusOfCall(client.Call(StatusRequestWithEpoch(), &status, Retry::kRead));
   // Some versions of etcd tell their status only to root.
   if (!asked.ok() && !absl::IsPermissionDenied(asked)) return asked;
-  cluster.history_ = HistoryIn(status);
+  cluster.epoch_ = EpochIn(status);
   cluster.version_ = status.version();
   return cluster;
 }

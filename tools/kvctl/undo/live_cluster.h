@@ -24,7 +24,7 @@ class LiveCluster {
 
   Client& client() const { return *client_; }
   uint64_t id() const { return id_; }
-  uint64_t history() const { return history_; }            // 0: not known
+  uint64_t epoch() const { return epoch_; }                // 0: not known
   const std::string& version() const { return version_; }  // of a member; empty: not known
   int64_t revision() const { return revision_; }           // at the time of Ask
 
@@ -39,7 +39,7 @@ class LiveCluster {
 
   Client* client_;
   uint64_t id_ = 0;
-  uint64_t history_ = 0;
+  uint64_t epoch_ = 0;
   std::string version_;
   int64_t revision_ = 0;
 };

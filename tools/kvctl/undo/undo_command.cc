@@ -68,7 +68,7 @@ class UndoCommand final : public Command {
     if (!before_delete_ && !point_.revision && !point_.time && !source_.source().is_backup_file()) {
       return Fail(kExitBadArgs, "choose the state with --before-delete, --to-revision or --to-time");
     }
-    Past past;
+    Ancestry past;
     if (absl::Status found = FindPast(past); !found.ok()) return ExitOf(found);
     const SourceContext& context = source_.context();
     options_.revision = past.revision;
@@ -154,7 +154,7 @@ class UndoCommand final : public Command {
     return Success();
   }
 
-  absl::Status FindPast(Past& past) const {
+  absl::Status FindPast(Ancestry& past) const {
     const SourceContext& context = source_.context();
     if (before_delete_)
       return FindStateBeforeDeletion(context, source_.source(), options_.without_lease, past);
@@ -188,7 +188,7 @@ class UndoCommand final : public Command {
     }
   }
 
-  void Show(const Past& past, const Plan& plan, std::ostream& out) const {
+  void Show(const Ancestry& past, const Plan& plan, std::ostream& out) const {
     out << "keys:  " << source_.context().selection.description()
         << "\nfrom:  " << source_.source().description() << "\nstate: revision " << past.revision
         << (past.reason.empty() ? "" : ", ") << past.reason << "\n\n";
@@ -196,7 +196,7 @@ class UndoCommand final : public Command {
     out << std::endl;
   }
 
-  void ShowAsJson(const Past& past, const Plan& plan, std::ostream& out) const {
+  void ShowAsJson(const Ancestry& past, const Plan& plan, std::ostream& out) const {
     Node warnings = Node::List("");
     for (const std::string& warning : plan.warnings) warnings.Add(Node::Text("", warning));
     out << R"({"revision":)" << past.revision << R"(,"dryRun":)" << (dry_run_ ? "true" : "false")

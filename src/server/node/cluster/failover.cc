@@ -5,28 +5,28 @@
 #include "absl/strings/str_join.h"
 #include "base/log.h"
 #include "server/disk/log_membership.h"
-#include "server/membership/founders.h"
-#include "server/node/cluster/founder_notices.h"
+#include "server/membership/initial_members.h"
+#include "server/node/cluster/initial_member_notices.h"
 #include "server/node/cluster/silent_peers.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/recovery/intersect.h"
-#include "server/recovery/meeting.h"
+#include "server/recovery/split_brain.h"
 #include "server/requests/log_entry.h"
 
 namespace kvd::server {
 namespace {
 
-constexpr base::Nanos kStandingInterval = std::chrono::milliseconds(500);
-constexpr base::Nanos kStandingTimeout = std::chrono::seconds(2);
+constexpr base::Nanos kStatusMessageInterval = std::chrono::milliseconds(500);
+constexpr base::Nanos kStatusMessageTimeout = std::chrono::seconds(2);
 // A cluster that this member does not know may know its address, and calls twice in this time.
-constexpr base::Nanos kListeningTime = 2 * kStandingInterval;
+constexpr base::Nanos kListeningTime = 2 * kStatusMessageInterval;
 constexpr base::Nanos kReplayLimit = std::chrono::seconds(30);
 constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
 // A side that gives way has done so by then, also if it had to wait for a call.
-constexpr base::Nanos kTimeToGiveWay = kStandingTimeout + 4 * kStandingInterval;
-constexpr base::Nanos kSilenceOfRival = 10 * kStandingInterval;
+constexpr base::Nanos kTimeToShutDown = kStatusMessageTimeout + 4 * kStatusMessageInterval;
+constexpr base::Nanos kSilenceOfRival = 10 * kStatusMessageInterval;
 
 bool HasWrongData(Node& node) {
   return node.trust() == Trust::kDiffers || node.repair().wanted();
@@ -71,7 +71,7 @@ void Failover::LoadSuccession() {
   Succession succession = SuccessionIn(node_.store(), node_.cluster_id());
   const base::MutexLock lock(mutex_);
   // Only the file has the failovers of kvd 0.4 and 0.5.
-  if (succession.history() == 0 && PhaseOf(record_) == FailoverPhase::kSuccessor)
+  if (succession.history() == 0 && PhaseOf(record_) == FailoverPhase::kRecovered)
     AddFormerMembers(record_, succession);
   succession_ = std::move(succession);
 }
@@ -93,7 +93,7 @@ base::Nanos Failover::Now() const {
 std::string Failover::Refusal() const {
   if (const base::MutexLock lock(mutex_); has_ended_) return "a failover is under way";
   if (HasWrongData(node_)) return "its data are damaged, or differ from those of the majority";
-  if (node_.history().id() == 0 || !HasRun(node_.cluster().View()->Find(node_.member_id())))
+  if (node_.epoch().id() == 0 || !HasRun(node_.cluster().View()->Find(node_.member_id())))
     return "it has never caught up with the cluster";
   return "";
 }
@@ -112,7 +112,7 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
       {
         const base::MutexLock lock(mutex_);
         record = After(record_, failover_event::Chosen{
-                                    .own = OwnStanding(),
+                                    .own = OwnStatusMessage(),
                                     .members = node_.cluster().View()->Members(),
                                     .own_id = node_.member_id(),
                                     .survivors = {request.survivors().begin(), request.survivors().end()}});
@@ -132,7 +132,7 @@ const std::vector<std::string>& Failover::RanAt(const Member& member) const {
   return known == ran_at_.end() ? member.peer_urls : known->second;
 }
 
-kvdpb::Standing Failover::OwnStanding() const {
+kvdpb::Standing Failover::OwnStatusMessage() const {
   kvdpb::Standing own;
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
   for (const auto& [id, member] : view->members) {
@@ -150,7 +150,7 @@ kvdpb::Standing Failover::OwnStanding() const {
   }
   own.mutable_client_urls()->Assign(node_.options().client_urls.begin(), node_.options().client_urls.end());
   own.set_cluster_id(node_.cluster_id());
-  own.set_history(node_.history().id());
+  own.set_history(node_.epoch().id());
   own.set_revision(node_.store().current_revision());
   own.set_is_tentative(PhaseOf(record_) == FailoverPhase::kUnserved);
   // A learner never campaigns, so it keeps a leader that is long gone.
@@ -163,7 +163,7 @@ kvdpb::Standing Failover::OwnStanding() const {
 // On the wire, the peer URLs and the join URLs are outside the standing.
 FailoverRecord Failover::OwnMessage() const {
   FailoverRecord message;
-  kvdpb::Standing own = OwnStanding();
+  kvdpb::Standing own = OwnStatusMessage();
   message.mutable_successor_urls()->Swap(own.mutable_peer_urls());
   message.mutable_join_urls()->Swap(own.mutable_join_urls());
   *message.mutable_standing() = has_ended_ ? kvdpb::Standing() : std::move(own);
@@ -171,7 +171,7 @@ FailoverRecord Failover::OwnMessage() const {
 }
 
 void Failover::Meet(const std::string& responds_at, const FailoverRecord& message) {
-  const kvdpb::Standing own = OwnStanding();
+  const kvdpb::Standing own = OwnStatusMessage();
   kvdpb::Standing other = message.standing();
   *other.mutable_peer_urls() = message.successor_urls();
   *other.mutable_join_urls() = message.join_urls();
@@ -180,9 +180,9 @@ void Failover::Meet(const std::string& responds_at, const FailoverRecord& messag
       if (std::ranges::count(member.peer_urls, responds_at) > 0) ran_at_[member.id] = member.peer_urls;
     }
   } else if (other.history() != 0) {
-    asks_learners_until_ = Now() + kTimeToGiveWay;
+    asks_learners_until_ = Now() + kTimeToShutDown;
   }
-  if (GivesWay(own, other, responds_at) && !std::exchange(has_ended_, true)) {
+  if (MustShutDown(own, other, responds_at) && !std::exchange(has_ended_, true)) {
     return node_.background().Post([this, other, responds_at, until = Now() + kReplayLimit] {
       StopAfterReplay(other, responds_at, until);
     });
@@ -194,7 +194,7 @@ void Failover::Meet(const std::string& responds_at, const FailoverRecord& messag
   }
   rival_seen_ = Now();
   const std::string sender = absl::StrJoin(other.peer_urls(), ",");
-  if (Now() - rival_since_ >= kTimeToGiveWay && std::exchange(rival_, sender).empty())
+  if (Now() - rival_since_ >= kTimeToShutDown && std::exchange(rival_, sender).empty())
     KVD_LOG(kError, "split brain: another history of this cluster takes writes too", {"other-member", sender},
             {"advice", kHowToEndASide});
 }
@@ -211,7 +211,7 @@ void Failover::StopAfterReplay(const kvdpb::Standing& other, const std::string& 
   {
     // The log may have removed the member at that address.
     const base::MutexLock lock(mutex_);
-    has_ended_ = GivesWay(OwnStanding(), other, responds_at);
+    has_ended_ = MustShutDown(OwnStatusMessage(), other, responds_at);
     if (!has_ended_) return;
   }
   replica.driver().WithLog([this, other](const raft::MemoryLog& log) {
@@ -223,7 +223,7 @@ void Failover::StopAfterReplay(const kvdpb::Standing& other, const std::string& 
       FailoverRecord record;
       {
         const base::MutexLock lock(mutex_);
-        record = After(record_, failover_event::GaveWay{OwnStanding(), other, writes});
+        record = After(record_, failover_event::ShutDown{OwnStatusMessage(), other, writes});
       }
       // Without the record, the next notice stops the member again.
       WriteFailover(fs_, member_dir_, record).IgnoreError();
@@ -290,17 +290,17 @@ void Failover::Tell(const std::string& url) {
     if (has_ended_ || !in_flight_.insert(url).second) return;
     message = OwnMessage();
   }
-  network_.Ask({url},
-               {"POST", std::string(peer_path::kSuccessor), message.SerializeAsString(), kStandingTimeout},
-               [this, url](const absl::StatusOr<PeerAnswer>& response) { OnResponse(url, response); });
+  network_.Ask(
+      {url}, {"POST", std::string(peer_path::kSuccessor), message.SerializeAsString(), kStatusMessageTimeout},
+      [this, url](const absl::StatusOr<PeerAnswer>& response) { OnResponse(url, response); });
 }
 
 void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswer>& response) {
-  const Founders& founders = node_.options().founders;
+  const InitialMemberList& initial_members = node_.options().initial_members;
   // A machine without data responds so. Its settings may name none of today's members.
-  if (response.ok() && response->status == 404 && !founders.members.empty() && !is_tentative())
-    SendFounderNotice(founders, *node_.cluster().View(), {url}, network_,
-                      [](const absl::StatusOr<PeerAnswer>&) {});
+  if (response.ok() && response->status == 404 && !initial_members.members.empty() && !is_tentative())
+    SendInitialMemberNotice(initial_members, *node_.cluster().View(), {url}, network_,
+                            [](const absl::StatusOr<PeerAnswer>&) {});
   FailoverRecord message;
   const base::MutexLock lock(mutex_);
   in_flight_.erase(url);
@@ -314,7 +314,7 @@ void Failover::BeginService() {
     const base::MutexLock lock(mutex_);
     if (PhaseOf(record_) != FailoverPhase::kUnserved) return;
     if (!listens_since_) listens_since_ = Now();
-    const kvdpb::Standing own = OwnStanding();
+    const kvdpb::Standing own = OwnStatusMessage();
     if (has_ended_ || !own.has_leader()) return;
     const bool has_port = own.peer_urls().empty() || !own.peer_urls(0).starts_with(kNoUrl);
     if (has_port && Now() < *listens_since_ + kListeningTime) return;
@@ -335,7 +335,7 @@ void Failover::BeginService() {
 void Failover::Check() {
   BeginService();
   if (Now() < next_round_) return;
-  next_round_ = Now() + kStandingInterval;
+  next_round_ = Now() + kStatusMessageInterval;
   std::set<std::string> urls;
   {
     const base::MutexLock lock(mutex_);

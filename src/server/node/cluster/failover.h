@@ -1,6 +1,6 @@
 // Recoveries within the running members (decision 48). The member that `kvctl failover` chooses records the request and
 // exits; its next start begins a new history (member/failover_start.h). The members exchange their Standing with members
-// of other histories, and obey the result of recovery/meeting.h.
+// of other histories, and obey the result of recovery/split_brain.h.
 //
 // Thread-safety: Check on the background executor, the rest on any thread. Ownership: borrows everything; the executors
 // and the network must have stopped before it is destroyed.
@@ -60,9 +60,9 @@ class Failover {
   void LoadSuccession();
   base::Nanos Now() const;
   std::string Refusal() const;
-  kvdpb::Standing OwnStanding() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  kvdpb::Standing OwnStatusMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   FailoverRecord OwnMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Reports the sender of the message, or ends this member. `responds_at`: as for GivesWay.
+  // Reports the sender of the message, or ends this member. `responds_at`: as for MustShutDown.
   void Meet(const std::string& responds_at, const FailoverRecord& message)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void StopAfterReplay(const kvdpb::Standing& other, const std::string& responds_at, base::Nanos until);

@@ -90,12 +90,12 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (request.method != "POST") return respond({405, "Method Not Allowed\n"});
   if (request.body.size() > kMaxJoinBodyBytes) return respond({413, "the peer URLs are too long"});
   absl::StatusOr<Member> sender = MemberFromJson(request.body);
-  if (founders_.members.empty() && !founders_.is_open &&
+  if (initial_members_.members.empty() && !initial_members_.is_open &&
       !(sender.ok() && failover_.Awaits(sender->peer_urls))) {
     return respond({403, "the running member was not started with --initial-cluster-state=auto"});
   }
   if (failover_.is_tentative()) return respond({503, "it was recovered, and does not serve yet"});
-  if (HasOtherToken(request.body, founders_.token))
+  if (HasOtherToken(request.body, initial_members_.token))
     return respond({412, "the store has another cluster_token"});
   const absl::StatusOr<Urls> urls =
       sender.ok() ? ParseUrls(sender->peer_urls) : absl::StatusOr<Urls>(sender.status());
@@ -175,23 +175,23 @@ void JoinRequests::ServeBecomeReplica(const PeerRequest& request, PeerReceiver::
 void JoinRequests::Admit(const Member& sender, PeerReceiver::Respond respond) {
   const std::shared_ptr<const ClusterView> view = cluster_.View();
   const Member* known = FindByPeerUrls(*view, sender.peer_urls);
-  if (sender.is_read_replica && !founders_.is_open && founders_.Lists(sender.peer_urls)) {
+  if (sender.is_read_replica && !initial_members_.is_open && initial_members_.Lists(sender.peer_urls)) {
     return respond(
         {412, "its --initial-cluster lists this member as a voter; start it without --read-replica"});
   }
   if (known == nullptr) {
     if (sender.is_read_replica) return Add(sender, std::move(respond));
-    if (const auto refusal = founders_.token.empty() ? std::nullopt : RefusalOfSecondVoter(*view))
+    if (const auto refusal = initial_members_.token.empty() ? std::nullopt : RefusalOfSecondVoter(*view))
       return respond(*refusal);
     // An earlier request may have removed the sender, and then failed to add it.
-    const bool has_place = founders_.is_open || founders_.Lists(sender.peer_urls) ||
+    const bool has_place = initial_members_.is_open || initial_members_.Lists(sender.peer_urls) ||
                            view->removed.contains(sender.id) || failover_.Awaits(sender.peer_urls);
-    const size_t unlisted = founders_.CountUnlisted(*view) + 1;
-    if (has_place || founders_.Outnumber(unlisted)) return Add(sender, std::move(respond));
+    const size_t unlisted = initial_members_.CountUnlisted(*view) + 1;
+    if (has_place || initial_members_.Outnumber(unlisted)) return Add(sender, std::move(respond));
     return respond(
         {412, base::StrCat(
-                  "its --initial-cluster lists ", founders_.members.size(), " of what would be ",
-                  founders_.members.size() + unlisted,
+                  "its --initial-cluster lists ", initial_members_.members.size(), " of what would be ",
+                  initial_members_.members.size() + unlisted,
                   " members. The listed members must be a majority, because they found a second cluster "
                   "if all of them lose their data. Add the new member to --initial-cluster on all members, "
                   "and restart them one at a time")});
@@ -227,7 +227,8 @@ void JoinRequests::Add(const Member& sender, PeerReceiver::Respond respond) {
       const base::MutexLock lock(mutex_);
       std::erase_if(vacated_, [&urls](const auto& entry) { return entry.second == urls; });
     }
-    if (error == Error::kTooManyLearners && !founders_.token.empty()) return MakeWay(std::move(respond));
+    if (error == Error::kTooManyLearners && !initial_members_.token.empty())
+      return MakeWay(std::move(respond));
     if (error == Error::kUnhealthy) return respond({503, WhyUnhealthy(*cluster_.View(), network_)});
     respond(AnswerOf(error, members));
   });

@@ -20,7 +20,7 @@
 #include "base/mutex.h"
 #include "server/auth/auth_store.h"
 #include "server/membership/cluster.h"
-#include "server/membership/founders.h"
+#include "server/membership/initial_members.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/peers/cluster_access.h"
@@ -31,10 +31,10 @@ namespace kvd::server {
 class JoinRequests {
  public:
   // If `founders` is empty and not open, only the survivors of a failover are admitted.
-  JoinRequests(Founders founders, const Cluster& cluster, const PeerNetwork& network, ClusterAccess& access,
-               MembershipChanges& members, const Failover& failover, const AuthStore& auth,
-               base::Executor& passwords)
-      : founders_(std::move(founders)),
+  JoinRequests(InitialMemberList initial_members, const Cluster& cluster, const PeerNetwork& network,
+               ClusterAccess& access, MembershipChanges& members, const Failover& failover,
+               const AuthStore& auth, base::Executor& passwords)
+      : initial_members_(std::move(initial_members)),
         cluster_(cluster),
         network_(network),
         access_(access),
@@ -64,7 +64,7 @@ class JoinRequests {
   void Add(const Member& sender, PeerReceiver::Respond respond);
   void MakeWay(PeerReceiver::Respond respond);
 
-  const Founders founders_;
+  const InitialMemberList initial_members_;
   const Cluster& cluster_;
   const PeerNetwork& network_;
   ClusterAccess& access_;

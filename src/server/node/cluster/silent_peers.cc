@@ -60,7 +60,7 @@ void SilentPeers::OnMembers(uint64_t peer, bool blank, const absl::StatusOr<Peer
   // The publication may be one that this member has not applied yet.
   cluster_.LinearizableRead([this, peer](Error error) {
     if (error != Error::kOk) return Conclude(peer, std::nullopt);
-    Conclude(peer, HasRun(members_.View()->Find(peer)) ? Kinship::kSame : Kinship::kOtherHistory);
+    Conclude(peer, HasRun(members_.View()->Find(peer)) ? Kinship::kSame : Kinship::kOtherEpoch);
   });
 }
 

@@ -46,7 +46,7 @@ CorruptionCheck::CorruptionCheck(Options options, const Parts& parts)
   }
 }
 
-void CorruptionCheck::Verify(std::function<void(Standing)> done) {
+void CorruptionCheck::Verify(std::function<void(Agreement)> done) {
   background_role_.AssertHeld();
   Start(Kind::kAllData, parts_.store.current_revision(), false, std::move(done));
 }
@@ -76,7 +76,7 @@ void CorruptionCheck::Check() {
 }
 
 void CorruptionCheck::Start(Kind kind, int64_t revision, bool lowered,
-                            std::function<void(Standing)> on_verified) {
+                            std::function<void(Agreement)> on_verified) {
   if (!on_verified) running_ = true;
   auto round = std::make_shared<Round>();
   round->on_verified = std::move(on_verified);
@@ -176,15 +176,15 @@ void CorruptionCheck::FinishVerify(const Round& round, Error read) {
   const auto own = std::find_if(round.members.begin(), round.members.end(),
                                 [self](const HashedMember& member) { return member.id == self; });
   if (read != Error::kOk || own == round.members.end() || !own->hash)
-    return round.on_verified(Standing::kUnknown);
+    return round.on_verified(Agreement::kUnknown);
   if (round.slowest > 0 && !round.lowered)
     return Start(Kind::kAllData, round.slowest, true, round.on_verified);
   const HashVerdict verdict =
       CompareHashes(round.members, self, {parts_.store.current_revision(), parts_.store.compact_revision()});
   if (std::count(verdict.different.begin(), verdict.different.end(), self) > 0) {
-    return round.on_verified(Standing::kMinority);
+    return round.on_verified(Agreement::kMinority);
   }
-  if (verdict.unclear) return round.on_verified(Standing::kDisputed);
+  if (verdict.unclear) return round.on_verified(Agreement::kDisputed);
   size_t voters = 0;
   size_t agreeing = 0;
   for (const HashedMember& member : round.members) {
@@ -192,7 +192,7 @@ void CorruptionCheck::FinishVerify(const Round& round, Error read) {
     ++voters;
     if (member.hash && member.hash->hash == own->hash->hash) ++agreeing;
   }
-  round.on_verified(agreeing > voters / 2 ? Standing::kAgrees : Standing::kUnknown);
+  round.on_verified(agreeing > voters / 2 ? Agreement::kAgrees : Agreement::kUnknown);
 }
 
 void CorruptionCheck::OnEqual(const Round& round, const HashVerdict& verdict) {

@@ -59,7 +59,7 @@ class CorruptionCheck {
   // To be called several times a second. Starts a comparison if one is due and this member leads.
   void Check();
   // Compares all data once, whoever leads, and tells `done` the standing of this member. Raises no alarm.
-  void Verify(std::function<void(Standing)> done);
+  void Verify(std::function<void(Agreement)> done);
 
  private:
   enum class Kind { kAllData, kCompaction };
@@ -71,7 +71,7 @@ class CorruptionCheck {
     std::vector<HashedMember> members;
     size_t waiting = 0;   // members that have not answered
     int64_t slowest = 0;  // the revision of a member that does not reach that of the round; 0: none
-    std::function<void(Standing)> on_verified;  // only in a round of Verify
+    std::function<void(Agreement)> on_verified;  // only in a round of Verify
   };
   using RoundPtr = std::shared_ptr<Round>;
   // What the last comparison found, until another one has confirmed it.
@@ -81,7 +81,7 @@ class CorruptionCheck {
     int64_t compaction = 0;  // whose hashes differed; 0: none
   };
 
-  void Start(Kind kind, int64_t revision, bool lowered, std::function<void(Standing)> on_verified = nullptr)
+  void Start(Kind kind, int64_t revision, bool lowered, std::function<void(Agreement)> on_verified = nullptr)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void AskMember(const RoundPtr& round, size_t at, int64_t revision, int tries_left);
   void OnAnswer(const RoundPtr& round, size_t at, const absl::StatusOr<PeerAnswer>& answer, int64_t revision,

@@ -143,30 +143,30 @@ void DigestCheck::Confirm(const Round& round) {
     return;
   }
   confirming_ = true;
-  parts_.full.Run([this](Standing standing) { OnConfirmed(standing); });
+  parts_.full.Run([this](Agreement agreement) { OnConfirmed(agreement); });
 }
 
-void DigestCheck::OnConfirmed(Standing standing) {
+void DigestCheck::OnConfirmed(Agreement agreement) {
   background_role_.AssertHeld();
   confirming_ = false;
   next_confirm_ = Now() + confirm_pause_;
   confirm_pause_ = base::Backoff{kFirstConfirmPause, kLongestConfirmPause}.After(confirm_pause_);
-  if (standing != Standing::kUnknown) {
+  if (agreement != Agreement::kUnknown) {
     base::MutexLock lock(mutex_);
-    stats_.disputed = standing == Standing::kDisputed;
+    stats_.disputed = agreement == Agreement::kDisputed;
   }
-  switch (standing) {
-    case Standing::kMinority:
+  switch (agreement) {
+    case Agreement::kMinority:
       return parts_.fence.FenceSelf();
-    case Standing::kDisputed:
+    case Agreement::kDisputed:
       KVD_LOG(kError, "members have different data, and no majority agrees; all of them continue to serve");
       return;
-    case Standing::kAgrees:
+    case Agreement::kAgrees:
       parts_.fence.Unfence();
       KVD_LOG(kWarn,
               "digests differed, but a full comparison shows that this member has the data of the majority");
       return;
-    case Standing::kUnknown:
+    case Agreement::kUnknown:
       KVD_LOG(kWarn,
               "digests differed, and too few members took part in the full comparison; it will be repeated");
       return;

@@ -83,7 +83,7 @@ class DigestCheck {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Finish(const Round& round) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Confirm(const Round& round) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
-  void OnConfirmed(Standing standing);
+  void OnConfirmed(Agreement agreement);
   base::Nanos Now() const { return parts_.background.clock().Monotonic(); }
 
   const base::Nanos interval_;

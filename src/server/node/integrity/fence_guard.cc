@@ -68,40 +68,40 @@ void FenceGuard::Verify() {
   if (attempts_ == 0) KVD_LOG(kWarn, "this member is fenced; comparing its data with those of the others");
   verifying_ = true;
   if (!options_.by_digests) return VerifyByHashes(/*again=*/false);
-  options_.by_digests([this](Standing standing) {
+  options_.by_digests([this](Agreement agreement) {
     background_role_.AssertHeld();
     // HashKV does not cover leases or users, so it cannot settle a dispute about them.
-    if (standing == Standing::kUnknown && !disputed_ && options_.by_hashes) {
+    if (agreement == Agreement::kUnknown && !disputed_ && options_.by_hashes) {
       return VerifyByHashes(/*again=*/false);
     }
-    OnVerified(standing);
+    OnVerified(agreement);
   });
 }
 
 // As in CorruptionCheck, hashes must show a difference twice.
 void FenceGuard::VerifyByHashes(bool again) {
-  options_.by_hashes([this, again](Standing standing) {
-    if (standing == Standing::kMinority && !again) return VerifyByHashes(/*again=*/true);
-    OnVerified(standing);
+  options_.by_hashes([this, again](Agreement agreement) {
+    if (agreement == Agreement::kMinority && !again) return VerifyByHashes(/*again=*/true);
+    OnVerified(agreement);
   });
 }
 
-void FenceGuard::OnVerified(Standing standing) {
+void FenceGuard::OnVerified(Agreement agreement) {
   background_role_.AssertHeld();
   verifying_ = false;
   next_attempt_ = Now() + kFirstVerifyPause * (1 << std::min(attempts_, kMostVerifyDoublings));
   ++attempts_;
-  switch (standing) {
-    case Standing::kMinority:
+  switch (agreement) {
+    case Agreement::kMinority:
       return FenceSelf();
-    case Standing::kAgrees:
+    case Agreement::kAgrees:
       return Unfence();
-    case Standing::kDisputed:
+    case Agreement::kDisputed:
       disputed_ = true;
       KVD_LOG(kError, "the fence of this member stays: members have different data, and no majority agrees",
               {"serving", held_back_ == nullptr});
       return;
-    case Standing::kUnknown:
+    case Agreement::kUnknown:
       if (attempts_ < kUndecidedAttempts || disputed_) return;
       KVD_LOG(kWarn, "ignoring the fence of this member: too few members can be compared, and none differs");
       return Release();

@@ -27,7 +27,7 @@ class Lessor;
 class FenceGuard {
  public:
   // Compares all data, and calls its argument on the background executor.
-  using Compare = std::function<void(std::function<void(Standing)>)>;
+  using Compare = std::function<void(std::function<void(Agreement)>)>;
   struct Options {
     // With members of kvd. Null: digests are off.
     Compare by_digests = nullptr;
@@ -55,7 +55,7 @@ class FenceGuard {
   bool IsOwnFenceSet() const;
   void Verify() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void VerifyByHashes(bool again);
-  void OnVerified(Standing standing);
+  void OnVerified(Agreement agreement);
   void Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void ForgetRemovedMembers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Revoke(uint64_t member);

@@ -48,13 +48,13 @@ void FullComparison::Run(Done done) {
 
 void FullComparison::Abandon() {
   background_role_.AssertHeld();
-  if (const RoundPtr round = running_) Finish(*round, Standing::kUnknown);
+  if (const RoundPtr round = running_) Finish(*round, Agreement::kUnknown);
 }
 
 void FullComparison::Begin(const RoundPtr& round) {
   background_role_.AssertHeld();
   if (round != running_) return;
-  if (recorder_.FullAt(round->mark).status == kDigestNoMark) return Finish(*round, Standing::kUnknown);
+  if (recorder_.FullAt(round->mark).status == kDigestNoMark) return Finish(*round, Agreement::kUnknown);
   round->begun = Now();
   const std::shared_ptr<const ClusterView> view = WithoutOtherReplicas(members_.View());
   for (const auto& [id, member] : view->members) round->members.push_back({id, !member.is_learner});
@@ -98,13 +98,13 @@ void FullComparison::OnStatus(const RoundPtr& round, size_t at, const DigestReco
   }
   if (full.status == kDigestReady) round->members[at].digest = full.digest;
   --round->open;
-  const Standing standing = StandingOf(members_.local_id(), round->members);
-  if (round->open == 0 || standing == Standing::kAgrees || standing == Standing::kMinority) {
-    Finish(*round, standing);
+  const Agreement agreement = AgreementOf(members_.local_id(), round->members);
+  if (round->open == 0 || agreement == Agreement::kAgrees || agreement == Agreement::kMinority) {
+    Finish(*round, agreement);
   }
 }
 
-void FullComparison::Finish(Round& round, Standing standing) {
+void FullComparison::Finish(Round& round, Agreement agreement) {
   const std::vector<Done> callers = std::move(round.callers);
   const uint64_t self = members_.local_id();
   const auto own = std::find_if(round.members.begin(), round.members.end(),
@@ -116,7 +116,7 @@ void FullComparison::Finish(Round& round, Standing standing) {
             {"index", own_digest->index}, {"parts", DifferentParts(*own_digest, *member.digest)});
   }
   running_.reset();
-  for (const Done& done : callers) done(standing);
+  for (const Done& done : callers) done(agreement);
 }
 
 }  // namespace kvd::server

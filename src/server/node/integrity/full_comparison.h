@@ -27,7 +27,7 @@ namespace kvd::server {
 
 class FullComparison {
  public:
-  using Done = std::function<void(Standing)>;
+  using Done = std::function<void(Agreement)>;
 
   // `seed` differs between members, and between the starts of a member.
   FullComparison(const Cluster& members, DigestRecorder& recorder, ClusterAccess& cluster,
@@ -54,7 +54,7 @@ class FullComparison {
   void Poll(const RoundPtr& round, size_t at);
   void OnResponse(const RoundPtr& round, size_t at, const absl::StatusOr<PeerAnswer>& response);
   void OnStatus(const RoundPtr& round, size_t at, const DigestRecorder::Full& full);
-  void Finish(Round& round, Standing standing) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void Finish(Round& round, Agreement agreement) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   base::Nanos Now() const { return background_.clock().Monotonic(); }
 
   const Cluster& members_;

@@ -79,14 +79,14 @@ std::optional<std::vector<StateDigest>> DecodeDigestResponse(std::string_view by
   return digests;
 }
 
-Standing StandingOf(uint64_t self, const std::vector<ComparedMember>& members) {
+Agreement AgreementOf(uint64_t self, const std::vector<ComparedMember>& members) {
   const auto own = std::find_if(members.begin(), members.end(),
                                 [self](const ComparedMember& member) { return member.id == self; });
-  if (own == members.end() || !own->digest) return Standing::kUnknown;
+  if (own == members.end() || !own->digest) return Agreement::kUnknown;
   const StateDigest& own_digest = *own->digest;
   const auto voters =
       std::count_if(members.begin(), members.end(), [](const ComparedMember& m) { return m.votes; });
-  Standing standing = Standing::kUnknown;
+  Agreement agreement = Agreement::kUnknown;
   for (const ComparedMember& member : members) {
     if (!member.digest || member.digest->index != own_digest.index) continue;
     int agreeing = 0;
@@ -98,14 +98,14 @@ Standing StandingOf(uint64_t self, const std::vector<ComparedMember>& members) {
     }
     const bool majority = agreeing_voters > voters / 2;
     if (*member.digest == own_digest) {
-      if (majority) return Standing::kAgrees;
+      if (majority) return Agreement::kAgrees;
     } else if (majority && (agreeing >= 2 || !own->votes)) {
-      return Standing::kMinority;
+      return Agreement::kMinority;
     } else {
-      standing = Standing::kDisputed;
+      agreement = Agreement::kDisputed;
     }
   }
-  return standing;
+  return agreement;
 }
 
 }  // namespace kvd::server

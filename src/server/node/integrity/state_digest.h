@@ -63,7 +63,7 @@ std::optional<std::vector<StateDigest>> DecodeDigestResponse(std::string_view by
                                                              uint64_t member_id);
 
 // What a comparison says about the member that has made it.
-enum class Standing {
+enum class Agreement {
   kUnknown,   // too few members could be compared, and none of them differs
   kAgrees,    // a majority of the voters has the data of this member
   kMinority,  // a majority of the voters, and at least two members, agree on other data
@@ -75,6 +75,6 @@ struct ComparedMember {
   std::optional<StateDigest> digest = std::nullopt;  // nothing: it is not known
 };
 // `members` are all members of the cluster. Digests at another index than that of `self` do not count.
-Standing StandingOf(uint64_t self, const std::vector<ComparedMember>& members);
+Agreement AgreementOf(uint64_t self, const std::vector<ComparedMember>& members);
 
 }  // namespace kvd::server

@@ -11,10 +11,10 @@
 #include "base/strings.h"
 #include "common/health/condition.h"
 #include "kvdpb/care.pb.h"
-#include "server/node/duties.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
+#include "server/node/shared_settings.h"
 
 namespace kvd::server {
 namespace {
@@ -33,16 +33,16 @@ bool Archives(const kvdpb::Report& report) {
 
 // Whether each voter that `leader` reaches would have a leader in `successor` too. etcd sends no report, and counts as
 // reaching all.
-bool KeepsAllVoters(uint64_t successor, uint64_t leader, const kvdpb::ProblemsResponse& all,
+bool KeepsAllVoters(uint64_t next_leader, uint64_t leader, const kvdpb::ProblemsResponse& all,
                     const ClusterView& view) {
   const auto misses = [&all](uint64_t from, uint64_t to) {
     const auto report = std::ranges::find(all.reports(), from, &kvdpb::Report::member_id);
     return report != all.reports().end() && std::ranges::count(report->details().unreached(), to) > 0;
   };
-  return std::ranges::count(all.reports(), successor, &kvdpb::Report::member_id) > 0 &&
+  return std::ranges::count(all.reports(), next_leader, &kvdpb::Report::member_id) > 0 &&
          std::ranges::all_of(view.Members(), [&](const Member& voter) {
            return voter.is_learner || misses(leader, voter.id) ||
-                  !(misses(successor, voter.id) || misses(voter.id, successor));
+                  !(misses(next_leader, voter.id) || misses(voter.id, next_leader));
          });
 }
 
@@ -70,7 +70,7 @@ void Handover::AwaitReports(uint64_t leader, base::Nanos deadline, Done done) {
     });
     return;
   }
-  const uint64_t target = ChooseSuccessor(VotersBeside(leader, deadline - kReportsLimit));
+  const uint64_t target = ChooseNextLeader(VotersBeside(leader, deadline - kReportsLimit));
   if (target == 0) return done(false);
   if (leader == node_.member_id()) return Transfer(target, std::move(done));
   node_.replica().driver().TransferLeadership(target, [](raft::TransferResult) {});
@@ -81,9 +81,9 @@ void Handover::YieldToFitter() {
   // Proposals wait during a transfer, so one that fails is not repeated at once.
   if (Now() < begun_at_ + 2 * node_.options().ElectionTimeout() || KVD_MUTANT("sick_member_leads")) return;
   const kvdpb::Report::Fitness own = node_.service().condition().fitness;
-  std::vector<Successor> voters = VotersBeside(node_.member_id(), base::Nanos::min());
-  std::erase_if(voters, [own](const Successor& voter) { return !voter.responds || voter.fitness >= own; });
-  const uint64_t target = ChooseSuccessor(voters);
+  std::vector<NextLeader> voters = VotersBeside(node_.member_id(), base::Nanos::min());
+  std::erase_if(voters, [own](const NextLeader& voter) { return !voter.responds || voter.fitness >= own; });
+  const uint64_t target = ChooseNextLeader(voters);
   if (target == 0) return;
   KVD_LOG(kWarn, "another member is fitter; giving up the leadership", {"successor", base::HexId(target)},
           {"fitness", kvdpb::Report::Fitness_Name(own)},
@@ -100,20 +100,22 @@ void Handover::FollowArchive() {
   });
 }
 
-std::vector<Successor> Handover::ArchiveCandidates() const {
-  const Duties& duties = node_.duties();
+std::vector<NextLeader> Handover::ArchiveCandidates() const {
+  const SharedSettings& shared_settings = node_.shared_settings();
   // The member that has handed over must see its transfer succeed first.
   if (Now() < std::max(node_.replica().leader_elected(), begun_at_) + 2 * node_.options().ElectionTimeout())
     return {};
   if (!node_.replica().is_leader()) {
-    const bool takes_over = duties.LeaderNeglectsArchive() && !node_.cluster().View()->IsLocalLearner() &&
+    const bool takes_over = shared_settings.LeaderNeglectsArchive() &&
+                            !node_.cluster().View()->IsLocalLearner() &&
                             node_.service().condition().fitness == kvdpb::Report::FIT;
-    return takes_over ? std::vector<Successor>{{.id = node_.member_id()}} : std::vector<Successor>();
+    return takes_over ? std::vector<NextLeader>{{.id = node_.member_id()}} : std::vector<NextLeader>();
   }
-  if (!duties.KnowsBetterWriter()) return {};
-  std::vector<Successor> voters = VotersBeside(node_.member_id(), base::Nanos::min());
-  std::erase_if(voters, [&](const Successor& voter) {
-    return !voter.responds || !voter.keeps_up || !duties.IsBetterWriter(reports_.voters().at(voter.id));
+  if (!shared_settings.KnowsBetterWriter()) return {};
+  std::vector<NextLeader> voters = VotersBeside(node_.member_id(), base::Nanos::min());
+  std::erase_if(voters, [&](const NextLeader& voter) {
+    return !voter.responds || !voter.keeps_up ||
+           !shared_settings.IsBetterWriter(reports_.voters().at(voter.id));
   });
   return voters;
 }
@@ -123,10 +125,10 @@ void Handover::MoveForArchive(const kvdpb::ProblemsResponse& all) {
   next_archive_look_ = Now() + shortest_pause;
   const uint64_t leader = node_.replica().driver().leader();
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
-  std::vector<Successor> voters = ArchiveCandidates();
+  std::vector<NextLeader> voters = ArchiveCandidates();
   std::erase_if(voters,
-                [&](const Successor& voter) { return !KeepsAllVoters(voter.id, leader, all, *view); });
-  const uint64_t target = ChooseSuccessor(voters);
+                [&](const NextLeader& voter) { return !KeepsAllVoters(voter.id, leader, all, *view); });
+  const uint64_t target = ChooseNextLeader(voters);
   if (target == 0) return;
   // The leadership may keep coming back, for example from a writer that keeps crashing.
   if (Now() > moved_for_archive_at_ + 2 * kLongestArchivePause) archive_pause_ = base::Nanos(0);
@@ -139,8 +141,8 @@ void Handover::MoveForArchive(const kvdpb::ProblemsResponse& all) {
   node_.replica().driver().TransferLeadership(target, [](raft::TransferResult) {});
 }
 
-std::vector<Successor> Handover::VotersBeside(uint64_t leader, base::Nanos asked_at) const {
-  std::vector<Successor> voters;
+std::vector<NextLeader> Handover::VotersBeside(uint64_t leader, base::Nanos asked_at) const {
+  std::vector<NextLeader> voters;
   for (const Member& member : node_.cluster().View()->Members()) {
     if (member.id == leader || member.is_learner) continue;
     if (member.id == node_.member_id()) {
@@ -154,8 +156,8 @@ std::vector<Successor> Handover::VotersBeside(uint64_t leader, base::Nanos asked
   return voters;
 }
 
-Successor Handover::DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const {
-  Successor voter{
+NextLeader Handover::DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const {
+  NextLeader voter{
       .id = id, .priority = node_.leadership().StablePriority(id), .connected_since = connected_since};
   voter.failed =
       id == unconfirmed_ && Now() < begun_at_ + kTimeoutsToForgetFailure * node_.options().ElectionTimeout();

@@ -1,5 +1,5 @@
 // Moves the leadership away from a leader that stops, is to be removed, is not fit, or cannot write the archive. It
-// collects what this member knows of each voter, and ChooseSuccessor (successor.h) decides. Nothing here uses the disk, or
+// collects what this member knows of each voter, and ChooseNextLeader (next_leader.h) decides. Nothing here uses the disk, or
 // an executor that does.
 //
 // Thread-safety: Replace on any thread; the rest and all callbacks on the consensus executor. Ownership: borrows
@@ -11,7 +11,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "base/clock.h"
-#include "server/node/leadership/successor.h"
+#include "server/node/leadership/next_leader.h"
 #include "server/node/voter_reports.h"
 
 namespace kvdpb {
@@ -36,17 +36,17 @@ class Handover {
   void Replace(uint64_t leader, Done done);
   // This member leads, and hands over if a voter has reported that it is fitter. May be called at each heartbeat.
   void YieldToFitter();
-  // Moves the leadership to a voter that can write the archive, if the leader cannot (duties.h), and if no voter loses
+  // Moves the leadership to a voter that can write the archive, if the leader cannot (shared_settings.h), and if no voter loses
   // its leader by that. May be called at each heartbeat.
   void FollowArchive();
 
  private:
   void AwaitReports(uint64_t leader, base::Nanos deadline, Done done);
-  std::vector<Successor> ArchiveCandidates() const;
+  std::vector<NextLeader> ArchiveCandidates() const;
   void MoveForArchive(const kvdpb::ProblemsResponse& all);
   // Reports from before `asked_at` do not count: their voters may hang now.
-  std::vector<Successor> VotersBeside(uint64_t leader, base::Nanos asked_at) const;
-  Successor DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const;
+  std::vector<NextLeader> VotersBeside(uint64_t leader, base::Nanos asked_at) const;
+  NextLeader DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const;
   void Transfer(uint64_t target, Done done);
   base::Nanos Now() const;
 

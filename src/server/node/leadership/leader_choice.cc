@@ -28,8 +28,8 @@ void LeaderChoice::OnFailure(uint64_t member, base::Nanos now) {
   found->second.since = now;
 }
 
-std::vector<Successor> LeaderChoice::Stable(base::Nanos wait, base::Nanos now, Allows allows) const {
-  std::vector<Successor> stable;
+std::vector<NextLeader> LeaderChoice::Stable(base::Nanos wait, base::Nanos now, Allows allows) const {
+  std::vector<NextLeader> stable;
   for (const auto& [id, candidate] : candidates_) {
     if (IsStable(candidate, now) && now - candidate.since >= wait && allows(candidate.report))
       stable.push_back({.id = id, .failed = candidate.failed, .priority = candidate.report.priority});

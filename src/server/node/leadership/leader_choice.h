@@ -12,7 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "base/clock.h"
 #include "server/node/leadership/leader_message.h"
-#include "server/node/leadership/successor.h"
+#include "server/node/leadership/next_leader.h"
 
 namespace kvd::server {
 
@@ -31,10 +31,10 @@ class LeaderChoice {
   void Clear() { candidates_.clear(); }
 
   // The members that have been stable for `wait`.
-  std::vector<Successor> Stable(base::Nanos wait, base::Nanos now, Allows allows) const;
+  std::vector<NextLeader> Stable(base::Nanos wait, base::Nanos now, Allows allows) const;
   // The best of these; 0 if there is none.
   uint64_t Best(base::Nanos wait, base::Nanos now, Allows allows) const {
-    return ChooseSuccessor(Stable(wait, now, allows));
+    return ChooseNextLeader(Stable(wait, now, allows));
   }
   // The same, but 0 while a member with a higher priority is about to qualify. That saves a second transfer.
   uint64_t Choose(base::Nanos wait, base::Nanos now, Allows allows) const;

@@ -42,7 +42,7 @@ void Leadership::Move(uint64_t target, LeaderHold::Done done) {
 
 uint64_t Leadership::StablePriority(uint64_t voter) const {
   base::MutexLock lock(mutex_);
-  const auto found = std::ranges::find(stable_, voter, &Successor::id);
+  const auto found = std::ranges::find(stable_, voter, &NextLeader::id);
   return found == stable_.end() || found->failed ? 0 : found->priority;
 }
 
@@ -52,7 +52,7 @@ void Leadership::Check() {
   hold_.Check();
   if (const uint64_t target = under_way_ ? 0 : Due(); target != 0) Offer(target);
   const auto can_lead = [this](const LeaderMessage& report) { return CanLead(report); };
-  std::vector<Successor> stable;
+  std::vector<NextLeader> stable;
   if (Leads()) stable = choice_.Stable(delay_, Now(), can_lead);
   base::MutexLock lock(mutex_);
   stable_ = std::move(stable);

@@ -90,7 +90,7 @@ class Leadership {
 
   mutable base::Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
-  std::vector<Successor> stable_ ABSL_GUARDED_BY(mutex_);
+  std::vector<NextLeader> stable_ ABSL_GUARDED_BY(mutex_);
 
   const std::function<bool(uint64_t voter)> may_succeed_;
 };

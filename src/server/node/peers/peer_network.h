@@ -64,7 +64,7 @@ class PeerReceiver {
   // Member `by` says that it belongs to another cluster. May be called often.
   virtual void OnClusterMismatch(uint64_t /*by*/) {}
   // What this member tells `peer` about its history, and whether it exchanges messages with a peer that has said
-  // `greeting` (history_keeper.h).
+  // `greeting` (epoch_keeper.h).
   virtual std::string GreetingFor(uint64_t peer) = 0;
   virtual absl::Status OnGreeting(uint64_t peer, std::string_view greeting) = 0;
   virtual bool IsIdRemoved(uint64_t id) = 0;

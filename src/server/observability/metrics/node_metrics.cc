@@ -86,7 +86,7 @@ void CollectConsensus(const Node& node, NodeSink sink) {
                replica.proposals().failed());
   sink.Gauge("kvd_server_members_of_other_history",
              "Members that this one refuses, because they have another history or have lost their log.",
-             static_cast<double>(node.history().refused_members()));
+             static_cast<double>(node.epoch().refused_members()));
   sink.Gauge(
       "kvd_server_apply_level",
       "The version of the rules for applying log entries that is in force, because all members have it.",

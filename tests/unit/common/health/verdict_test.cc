@@ -86,7 +86,7 @@ TEST(ClusterReport, Recovery_CopiesAreBackWithAllListedMembers) {
   ClusterFacts facts = Three();
   facts.members[0].awaited_voters = 4;
   EXPECT_THAT(Judge(facts).problems, IsEmpty()) << "without a recovery, it has shrunk on purpose";
-  facts.members[0].history = uint64_t{2} << 32;
+  facts.members[0].epoch = uint64_t{2} << 32;
   EXPECT_THAT(Judge(facts).problems.at(0).what, HasSubstr("it has 3 of 4"));
   EXPECT_EQ(Judge(facts).state, State::kWell);
   EXPECT_FALSE(Judge(facts).copies_are_back);
@@ -184,7 +184,7 @@ TEST(ClusterReport, FactCannotBeRead_IsUnknown) {
   EXPECT_EQ(Judge(metrics).state, State::kWell) << "etcd may serve its metrics at another port";
   EXPECT_EQ(Judge(metrics).problems.at(0).code, "stateUnknown");
   metrics.members.resize(1);
-  metrics.members[0].history = uint64_t{2} << 32;
+  metrics.members[0].epoch = uint64_t{2} << 32;
   for (const ClusterFacts& facts : {report, alarms, metrics}) {
     EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
     EXPECT_EQ(Judge(facts).problems.at(0).code, "stateUnknown");
@@ -193,7 +193,7 @@ TEST(ClusterReport, FactCannotBeRead_IsUnknown) {
 
 TEST(ClusterReport, ClusterFileShrinksAfterAllCopiesWereBack_BlamesNoRecovery) {
   ClusterFacts facts{{Member(1), Member(2)}, {}, ""};
-  facts.members[0].history = uint64_t{2} << 32;
+  facts.members[0].epoch = uint64_t{2} << 32;
   facts.members[0].members_in_file = 3;
   facts.members[0].awaited_voters = 3;
   EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("Not all copies"));
@@ -203,7 +203,7 @@ TEST(ClusterReport, ClusterFileShrinksAfterAllCopiesWereBack_BlamesNoRecovery) {
 
 TEST(ClusterReport, RecoveryOfTheOnlyVoter_HasAllCopiesBack) {
   ClusterFacts facts{{Member(1)}, {}, ""};
-  facts.members[0].history = uint64_t{2} << 32;
+  facts.members[0].epoch = uint64_t{2} << 32;
   facts.members[0].awaited_voters = 0;
   EXPECT_FALSE(Judge(facts).copies_are_back) << "it may have had more";
   facts.members[0].former_voters = 1;
@@ -236,9 +236,9 @@ TEST(ClusterReport, ReleasesOfKvdDiffer_TheUpgradeIsNotFinished) {
 
 TEST(ClusterReport, MembersOfDifferentHistories_AreNamed) {
   ClusterFacts facts = Three();
-  facts.members[0].history = facts.members[1].history = 0xa;
+  facts.members[0].epoch = facts.members[1].epoch = 0xa;
   EXPECT_EQ(Judge(facts).state, State::kWell) << "a member of etcd tells no history";
-  facts.members[2].history = 0xb;
+  facts.members[2].epoch = 0xb;
   const ClusterReport report = Judge(facts);
   EXPECT_EQ(report.state, State::kDown);
   EXPECT_THAT(report.problems.at(0).what, HasSubstr("a (m1, m2), b (m3)"));

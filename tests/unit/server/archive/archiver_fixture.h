@@ -75,7 +75,7 @@ class FakeLog final : public LogSource {
     return Image{std::move(read), 5, Applied().value()};
   }
 
-  WriterState state{.history = 1};
+  WriterState state{.epoch = 1};
   OtherWriters others;
   bool leads = true;
   bool lags = false;  // it knows a leader, but its reads do not finish

@@ -16,11 +16,11 @@ class ArchiveKeyTest : public ArchiverTest {
   using Ability = Archiver::Ability;
 
   // Lets a member with a key of this letter, or none, lead for a minute.
-  Ability Lead(char letter, const LogSource::OtherWriters& others = {}, uint64_t history = 1) {
+  Ability Lead(char letter, const LogSource::OtherWriters& others = {}, uint64_t epoch = 1) {
     Member& member = *members_.emplace_back(std::make_unique<Member>(
         *this, members_.size() + 1, std::chrono::seconds(1), std::string(letter == 0 ? 0 : 32, letter)));
     member.log.others = others;
-    member.log.state.history = history;
+    member.log.state.epoch = epoch;
     member.log.Write(static_cast<int>(10 * members_.size()));
     member.archiver.Start();
     scheduler_.RunFor(std::chrono::minutes(1));
@@ -45,9 +45,9 @@ class ArchiveKeyTest : public ArchiverTest {
 TEST_F(ArchiveKeyTest, WithoutTheKey_NothingIsWritten) {
   ASSERT_EQ(Lead('a'), Ability::kAble);
   const auto before = Contents();
-  for (const uint64_t history : {1U, 2U}) {
-    EXPECT_EQ(Lead(0, {}, history), Ability::kWrongKey);
-    EXPECT_EQ(Lead('b', {}, history), Ability::kWrongKey);
+  for (const uint64_t epoch : {1U, 2U}) {
+    EXPECT_EQ(Lead(0, {}, epoch), Ability::kWrongKey);
+    EXPECT_EQ(Lead('b', {}, epoch), Ability::kWrongKey);
   }
   EXPECT_TRUE(Contents() == before);
   EXPECT_EQ(Lead('a'), Ability::kAble);

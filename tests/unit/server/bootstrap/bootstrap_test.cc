@@ -8,7 +8,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "server/bootstrap/discovery.h"
-#include "server/bootstrap/recovery.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "support/mem_file_system.h"
 
 namespace kvd::server {

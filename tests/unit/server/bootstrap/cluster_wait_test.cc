@@ -20,14 +20,14 @@ constexpr char kM1[] = "http://10.0.0.1:2380";
 constexpr char kM2[] = "http://10.0.0.2:2380";
 constexpr char kM3[] = "http://10.0.0.3:2380";
 constexpr char kM4[] = "http://10.0.0.4:2380";
-constexpr char kFounders[] = "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380";
+constexpr char kInitialMembers[] = "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380";
 constexpr uint64_t kNewId = 201;
 
 struct OwnPort final : Announcer {
-  void SetState(FounderState next) override { state = next; }
+  void SetState(InitialMemberState next) override { state = next; }
   std::vector<std::string> Callers() const override { return callers; }
 
-  FounderState state = FounderState::kNone;
+  InitialMemberState state = InitialMemberState::kNone;
   std::vector<std::string> callers;
 };
 
@@ -38,7 +38,7 @@ class ClusterWaitTest : public testing::Test {
     config_.name = "m1";
     config_.data_dir = "/data";
     config_.advertise_peer_urls = *ParseUrlList(kM1);
-    config_.initial_cluster = kFounders;
+    config_.initial_cluster = kInitialMembers;
     config_.initial_cluster_state = ClusterState::kAuto;
     environment_.fs = &fs_;
     environment_.resolve = [](const std::string& host) { return std::vector<std::string>{host}; };
@@ -83,8 +83,8 @@ class ClusterWaitTest : public testing::Test {
     return result->local_id == founding_id_ ? "founds" : "founds with another ID";
   }
   void OthersAnnounce(bool ready) {
-    announced_[kM2] = Announced{kFounders, ready};
-    announced_[kM3] = Announced{kFounders, ready};
+    announced_[kM2] = Announced{kInitialMembers, ready};
+    announced_[kM3] = Announced{kInitialMembers, ready};
   }
   // The cluster after it has added m1.
   RemoteCluster Joined() const {
@@ -97,7 +97,7 @@ class ClusterWaitTest : public testing::Test {
   void BecomeReadyAndCrash() {
     OthersAnnounce(false);
     ASSERT_EQ(Start(), "interrupted");
-    ASSERT_EQ(port_->state, FounderState::kReady);
+    ASSERT_EQ(port_->state, InitialMemberState::kReady);
     announced_.clear();
   }
 
@@ -117,12 +117,12 @@ class ClusterWaitTest : public testing::Test {
 };
 
 TEST_F(ClusterWaitTest, Founder_OneOtherIsMissingOrDiffers_WritesNothing) {
-  announced_[kM2] = Announced{kFounders, true};
+  announced_[kM2] = Announced{kInitialMembers, true};
   EXPECT_EQ(Start(), "interrupted") << "m3 may have data that m1 has lost";
   announced_[kM3] = Announced{"m1=http://10.0.0.1:2380", true};
   EXPECT_EQ(Start(), "interrupted") << "m3 would found another cluster";
   EXPECT_EQ(error_, "member \"m3\" has another --initial-cluster: m1=http://10.0.0.1:2380");
-  EXPECT_EQ(port_->state, FounderState::kWaiting);
+  EXPECT_EQ(port_->state, InitialMemberState::kWaiting);
   EXPECT_FALSE(*fs_.Exists("/data"));
 }
 
@@ -184,9 +184,9 @@ TEST_F(ClusterWaitTest, Founder_FoundsOnlyWhenAllOthersAreReady) {
 TEST_F(ClusterWaitTest, ReadyFounder_OneOtherHasCrashed_FoundsWithAReadyMajority) {
   BecomeReadyAndCrash();
   EXPECT_EQ(Start(), "interrupted");
-  announced_[kM2] = Announced{kFounders, false};
+  announced_[kM2] = Announced{kInitialMembers, false};
   EXPECT_EQ(Start(), "interrupted") << "m2 could not take its ID, and nobody could give it a new one";
-  announced_[kM2] = Announced{kFounders, true};
+  announced_[kM2] = Announced{kInitialMembers, true};
   EXPECT_EQ(Start(), "founds");
 }
 
@@ -214,7 +214,7 @@ TEST_F(ClusterWaitTest, ReadyFounder_RecordCannotBeWritten_DoesNotAnnounceIt) {
   });
   OthersAnnounce(true);
   EXPECT_THAT(Start(), HasSubstr("disk full"));
-  EXPECT_EQ(port_->state, FounderState::kWaiting);
+  EXPECT_EQ(port_->state, InitialMemberState::kWaiting);
 }
 
 TEST_F(ClusterWaitTest, OldDiskOfAReadyFounder_OneMemberKnowsItsStart_LosesTheRecord) {
@@ -249,7 +249,7 @@ TEST_F(ClusterWaitTest, AllFoundersWiped_LaterMemberConnects_NeverFound) {
     if (pauses_ == 2) port_->callers = {kM4};
   };
   EXPECT_EQ(Start(), "interrupted");
-  EXPECT_EQ(port_->state, FounderState::kNone) << "the other founders may not have heard m4";
+  EXPECT_EQ(port_->state, InitialMemberState::kNone) << "the other founders may not have heard m4";
   running_[kM4] = founded_;
   joins_[kM4] = Joined();
   EXPECT_EQ(Start(), "joins as 201");
@@ -271,10 +271,10 @@ TEST_F(ClusterWaitTest, FounderThatHasLeft_NeverFounds_AndQueriesItsLastPeers) {
   Member last;
   last.id = 4;
   last.peer_urls = {"rubbish", kM4};
-  ASSERT_TRUE(DataDir(config_, fs_).SetAside({last}).ok());
+  ASSERT_TRUE(DataDir(config_, fs_).RenameOldData({last}).ok());
   OthersAnnounce(true);
   EXPECT_EQ(Start(), "interrupted");
-  EXPECT_EQ(port_->state, FounderState::kNone);
+  EXPECT_EQ(port_->state, InitialMemberState::kNone);
   running_[kM4] = founded_;
   joins_[kM4] = Joined();
   EXPECT_EQ(Start(), "joins as 201");

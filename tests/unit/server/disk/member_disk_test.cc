@@ -72,24 +72,24 @@ TEST_F(MemberDiskTest, VersionFile_NamesProgramMemberAndCluster) {
 
 TEST_F(MemberDiskTest, History_SurvivesARestart_ButNotANewLog) {
   Create();
-  const HistoryState known{.id = MakeHistoryId(1, false, 77), .origin = 5, .first_generation = 1};
+  const EpochState known{.id = MakeEpochId(1, false, 77), .origin = 5, .first_generation = 1};
   {
     MemberDisk disk = Disk();
-    ASSERT_TRUE(disk.Open().value().history.value().blank);
-    ASSERT_TRUE(disk.SaveHistory(known).ok());
+    ASSERT_TRUE(disk.Open().value().epoch.value().blank);
+    ASSERT_TRUE(disk.SaveEpoch(known).ok());
   }
-  EXPECT_EQ(Disk().Open().value().history, known);
+  EXPECT_EQ(Disk().Open().value().epoch, known);
   Lose("wal");
   Lose("rocksdb");
   Create();
-  EXPECT_EQ(Disk().Open().value().history.value().id, 0U);
+  EXPECT_EQ(Disk().Open().value().epoch.value().id, 0U);
 }
 
 TEST_F(MemberDiskTest, ForceNewCluster_BeginsAHistoryEachTime) {
   Create();
-  const uint64_t first = Disk(true).Open().value().history.value().id;
-  EXPECT_EQ(Disk().Open().value().history.value().id, first);
-  const uint64_t second = Disk(true).Open().value().history.value().id;
+  const uint64_t first = Disk(true).Open().value().epoch.value().id;
+  EXPECT_EQ(Disk().Open().value().epoch.value().id, first);
+  const uint64_t second = Disk(true).Open().value().epoch.value().id;
   EXPECT_EQ(GenerationOf(first), 1U);
   EXPECT_EQ(GenerationOf(second), 2U);
 }

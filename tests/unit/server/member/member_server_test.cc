@@ -190,7 +190,7 @@ TEST_F(MemberServerTest, SupersededAndCalledRemoved_KeepsItsDataInPlace) {
   FailoverRecord record;
   record.set_state(FailoverRecord::SUPERSEDED);
   ASSERT_TRUE(WriteFailover(base::PosixFileSystem(), config.MemberDir(), record).ok());
-  EXPECT_TRUE(SetAsideToRejoin(config, base::PosixFileSystem(), /*was_removed=*/true, {}).ok());
+  EXPECT_TRUE(RenameDataToRejoin(config, base::PosixFileSystem(), /*was_removed=*/true, {}).ok());
   EXPECT_TRUE(std::filesystem::exists(config.MemberDir()));
 }
 

@@ -1,10 +1,9 @@
-#include "server/membership/member.h"
-
 #include <string>
 
 #include "base/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/membership/member_entry.h"
 
 namespace kvd::server {
 namespace {

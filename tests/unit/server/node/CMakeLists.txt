@@ -57,7 +57,7 @@ kvd_test(server_node_member_hash_test
   SOURCES member_hash_test.cc
   DEPS kvd_server_node)
 kvd_test(server_node_history_keeper_test
-  SOURCES history_keeper_test.cc
+  SOURCES epoch_keeper_test.cc
   DEPS kvd_sim kvd_proto
   LABELS unit sim)
 kvd_test(server_node_self_repair_test

@@ -282,17 +282,17 @@ TEST(StandingOfTest, OnlyAMajorityOfVoters_SinglesAMemberOut) {
       members.push_back({members.size(), data < 'A' || data > 'Z'});
       if (data != '?') members.back().digest = StateDigest{1, {static_cast<uint64_t>(data | 0x20)}};
     }
-    return StandingOf(0, members);
+    return AgreementOf(0, members);
   };
   for (const char* cluster : {"a", "aab", "aa?", "aB", "aaabb"})
-    EXPECT_EQ(first_of(cluster), Standing::kAgrees) << cluster;
+    EXPECT_EQ(first_of(cluster), Agreement::kAgrees) << cluster;
   for (const char* cluster : {"abb", "Ab", "Abb", "aabbb", "AbB"})
-    EXPECT_EQ(first_of(cluster), Standing::kMinority) << cluster;
+    EXPECT_EQ(first_of(cluster), Agreement::kMinority) << cluster;
   for (const char* cluster : {"ab", "abB", "ab?", "abc", "aabb", "abb??"}) {
-    EXPECT_EQ(first_of(cluster), Standing::kDisputed) << cluster;
+    EXPECT_EQ(first_of(cluster), Agreement::kDisputed) << cluster;
   }
   for (const char* cluster : {"a??", "?aa", "aA?"})
-    EXPECT_EQ(first_of(cluster), Standing::kUnknown) << cluster;
+    EXPECT_EQ(first_of(cluster), Agreement::kUnknown) << cluster;
 }
 
 }  // namespace

@@ -14,7 +14,7 @@
 #include "membershippb/membership.pb.h"
 #include "raft/conf_change.h"
 #include "raft/trace.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "sim_cluster.h"
 
 namespace kvd::server {

@@ -9,7 +9,7 @@
 #include <optional>
 #include <vector>
 
-#include "server/node/duties.h"
+#include "server/node/shared_settings.h"
 #include "sim_cluster.h"
 
 namespace kvd::server {
@@ -19,7 +19,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 // Member 0 leads.
-class NextLeader : public ::testing::TestWithParam<size_t> {
+class NextLeaderTest : public ::testing::TestWithParam<size_t> {
  protected:
   static size_t right() { return GetParam(); }
   static size_t wrong() { return 3 - GetParam(); }
@@ -62,23 +62,23 @@ class NextLeader : public ::testing::TestWithParam<size_t> {
   std::unique_ptr<sim::SimCluster> cluster_;
 };
 
-INSTANTIATE_TEST_SUITE_P(Follower, NextLeader, ::testing::Values(1, 2));
+INSTANTIATE_TEST_SUITE_P(Follower, NextLeaderTest, ::testing::Values(1, 2));
 
-TEST_P(NextLeader, StopBesideAFullDisk_IsTheHealthyVoter) {
+TEST_P(NextLeaderTest, StopBesideAFullDisk_IsTheHealthyVoter) {
   Start();
   FillDisk(wrong());
   EXPECT_TRUE(Replace());
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, StopBesideAPreferredVoterThatStopsToo_IsTheOtherVoter) {
+TEST_P(NextLeaderTest, StopBesideAPreferredVoterThatStopsToo_IsTheOtherVoter) {
   Start(wrong());
   node(wrong()).service().Withdraw();
   EXPECT_TRUE(Replace());
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, StopBesideAStuckVoter_IsTheOtherVoter) {
+TEST_P(NextLeaderTest, StopBesideAStuckVoter_IsTheOtherVoter) {
   Start();
   cluster_->Pause(wrong(), seconds(5));
   cluster_->Put(0, "key", "value");
@@ -87,7 +87,7 @@ TEST_P(NextLeader, StopBesideAStuckVoter_IsTheOtherVoter) {
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, StopWithoutAHealthyVoter_IsTheSickOne) {
+TEST_P(NextLeaderTest, StopWithoutAHealthyVoter_IsTheSickOne) {
   Start();
   FillDisk(right());
   cluster_->Kill(wrong());
@@ -95,7 +95,7 @@ TEST_P(NextLeader, StopWithoutAHealthyVoter_IsTheSickOne) {
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, StopAfterAFailedTransfer_IsTheOtherVoter) {
+TEST_P(NextLeaderTest, StopAfterAFailedTransfer_IsTheOtherVoter) {
   Start();
   FillDisk(right());
   // While nothing is written, a voter that hangs looks better than one with a full disk.
@@ -105,41 +105,41 @@ TEST_P(NextLeader, StopAfterAFailedTransfer_IsTheOtherVoter) {
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, RemovalAtTheLeader_IsTheHealthyVoter) {
+TEST_P(NextLeaderTest, RemovalAtTheLeader_IsTheHealthyVoter) {
   Start();
   FillDisk(wrong());
   RemoveLeaderAt(0);
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, RemovalAtASickFollower_IsTheHealthyVoter) {
+TEST_P(NextLeaderTest, RemovalAtASickFollower_IsTheHealthyVoter) {
   Start();
   FillDisk(wrong());
   RemoveLeaderAt(wrong());
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, RemovalBesideAPriority_IsThePreferredVoter) {
+TEST_P(NextLeaderTest, RemovalBesideAPriority_IsThePreferredVoter) {
   Start(right());
   RemoveLeaderAt(0);
   ExpectRightChoice();
 }
 
-TEST_P(NextLeader, SickLeaderBesideAPriority_IsThePreferredVoter) {
+TEST_P(NextLeaderTest, SickLeaderBesideAPriority_IsThePreferredVoter) {
   Start(right());
   FillDisk(0);
   ExpectRightChoice();
 }
 
 // Only right() has a target.
-class ArchiveLeader : public NextLeader {
+class ArchiveLeader : public NextLeaderTest {
  protected:
   void GiveTarget() {
-    node(right()).duties().SetArchive({.writer = [this] { return writer_; },
-                                       .error = [] { return std::string(); },
-                                       .refused_bytes = [] { return uint64_t{0}; },
-                                       .age = [] { return base::Nanos(0); },
-                                       .usual_age = seconds(35)});
+    node(right()).shared_settings().SetArchive({.writer = [this] { return writer_; },
+                                                .error = [] { return std::string(); },
+                                                .refused_bytes = [] { return uint64_t{0}; },
+                                                .age = [] { return base::Nanos(0); },
+                                                .usual_age = seconds(35)});
   }
   void Cut(bool cut) {
     cluster_->CutLink(right(), wrong(), cut);
@@ -159,7 +159,7 @@ TEST_P(ArchiveLeader, WriterThatMissesAVoter_LeadsOnlyOnceItReachesIt) {
   const raft::Term before = term();
   cluster_->RunFor(seconds(60));
   EXPECT_EQ(term(), before);
-  EXPECT_TRUE(node(0).duties().StopsArchive());
+  EXPECT_TRUE(node(0).shared_settings().StopsArchive());
   Cut(false);
   cluster_->RunFor(seconds(5));
   EXPECT_EQ(cluster_->Leader(), right());

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "etcdserverpb/rpc.pb.h"
-#include "server/membership/member.h"
+#include "server/membership/member_entry.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/peers/heartbeat_filter.h"
@@ -149,7 +149,7 @@ class JoinRequestsTest : public PeerRequests {
   static SimCluster::Options Options() {
     SimCluster::Options options{.members = 3, .seed = 61};
     for (uint64_t i = 0; i < 3; ++i) {
-      options.node.founders.members.push_back(
+      options.node.initial_members.members.push_back(
           {i + 1, {"http://127.0.0.1:" + std::to_string(10000 + i)}, false, "", {}});
     }
     return options;
@@ -280,7 +280,7 @@ class SoleFounderTest : public JoinRequestsTest {
 
   static SimCluster::Options WithOneFounder() {
     SimCluster::Options options = Options();
-    options.node.founders.members.resize(1);
+    options.node.initial_members.members.resize(1);
     return options;
   }
 };

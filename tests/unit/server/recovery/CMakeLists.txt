@@ -1,3 +1,3 @@
 kvd_test(server_recovery_test
-  SOURCES failover_record_test.cc meeting_test.cc successor_test.cc
+  SOURCES failover_record_test.cc split_brain_test.cc recovered_member_test.cc
   DEPS kvd_server_recovery)

@@ -12,12 +12,12 @@ using enum FailoverPhase;
 using failover_event::Chosen;
 using failover_event::Confirmed;
 using failover_event::Forced;
-using failover_event::GaveWay;
 using failover_event::LogApplied;
 using failover_event::Opened;
 using failover_event::QuorumFound;
 using failover_event::Rejoined;
 using failover_event::Restored;
+using failover_event::ShutDown;
 
 Chosen ChosenAt(int64_t revision) {
   Chosen chosen{.own = {}, .members = std::vector<Member>(2), .own_id = 1};
@@ -26,8 +26,8 @@ Chosen ChosenAt(int64_t revision) {
   return chosen;
 }
 
-GaveWay SurvivorMeetsSuccessor() {
-  GaveWay meeting;
+ShutDown SurvivorMeetsSuccessor() {
+  ShutDown meeting;
   meeting.own.set_history(1);
   meeting.own.add_peer_urls("http://b:1");
   meeting.other.mutable_succession()->set_survivors_history(1);
@@ -42,25 +42,25 @@ TEST(FailoverRecord, EachEventInEachPhase_LeadsToThePhaseOfTheTable) {
                               chosen,
                               unserved,
                               After(unserved, Confirmed{}),
-                              After(unserved, GaveWay{}),
-                              After({}, GaveWay{}),
+                              After(unserved, ShutDown{}),
+                              After({}, ShutDown{}),
                               After({}, SurvivorMeetsSuccessor())};
   using Row = std::pair<FailoverEvent, std::array<FailoverPhase, records.size()>>;
   const std::vector<Row> table = {
-      {LogApplied{}, {kOrdinary, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
+      {LogApplied{}, {kOrdinary, kChosen, kUnserved, kRecovered, kCancelled, kStopped, kRejoining}},
       {ChosenAt(5), {kChosen, kChosen, kChosen, kChosen, kChosen, kChosen, kChosen}},
-      {Restored{true}, {kUnserved, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
-      {Restored{false}, {kSuccessor, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
+      {Restored{true}, {kUnserved, kChosen, kUnserved, kRecovered, kCancelled, kStopped, kRejoining}},
+      {Restored{false}, {kRecovered, kChosen, kUnserved, kRecovered, kCancelled, kStopped, kRejoining}},
       {QuorumFound{"u", false},
-       {kOrdinary, kOrdinary, kCancelled, kSuccessor, kCancelled, kStopped, kRejoining}},
+       {kOrdinary, kOrdinary, kCancelled, kRecovered, kCancelled, kStopped, kRejoining}},
       {QuorumFound{"u", true},
-       {kOrdinary, kCancelled, kCancelled, kSuccessor, kCancelled, kStopped, kRejoining}},
-      {Opened{false}, {kOrdinary, kUnserved, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
-      {Opened{true}, {kOrdinary, kSuccessor, kSuccessor, kSuccessor, kCancelled, kStopped, kRejoining}},
-      {Confirmed{}, {kOrdinary, kChosen, kSuccessor, kSuccessor, kCancelled, kStopped, kRejoining}},
-      {GaveWay{}, {kStopped, kChosen, kCancelled, kStopped, kCancelled, kStopped, kRejoining}},
-      {Forced{}, {kOrdinary, kChosen, kUnserved, kSuccessor, kCancelled, kOrdinary, kOrdinary}},
-      {Rejoined{}, {kOrdinary, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kStopped}}};
+       {kOrdinary, kCancelled, kCancelled, kRecovered, kCancelled, kStopped, kRejoining}},
+      {Opened{false}, {kOrdinary, kUnserved, kUnserved, kRecovered, kCancelled, kStopped, kRejoining}},
+      {Opened{true}, {kOrdinary, kRecovered, kRecovered, kRecovered, kCancelled, kStopped, kRejoining}},
+      {Confirmed{}, {kOrdinary, kChosen, kRecovered, kRecovered, kCancelled, kStopped, kRejoining}},
+      {ShutDown{}, {kStopped, kChosen, kCancelled, kStopped, kCancelled, kStopped, kRejoining}},
+      {Forced{}, {kOrdinary, kChosen, kUnserved, kRecovered, kCancelled, kOrdinary, kOrdinary}},
+      {Rejoined{}, {kOrdinary, kChosen, kUnserved, kRecovered, kCancelled, kStopped, kStopped}}};
   for (size_t row = 0; row < table.size(); ++row) {
     for (size_t column = 0; column < records.size(); ++column) {
       EXPECT_EQ(PhaseOf(After(records.at(column), table[row].first)), table[row].second.at(column))
@@ -77,7 +77,7 @@ TEST(FailoverRecord, StartThatIsRepeatedAfterTheRaise_KeepsTheRevisionOfTheParti
 }
 
 TEST(FailoverRecord, SurvivorWithLaterWrites_KeepsItsData) {
-  GaveWay meeting = SurvivorMeetsSuccessor();
+  ShutDown meeting = SurvivorMeetsSuccessor();
   *meeting.other.mutable_succession()->add_ancestors() = LineageOf(ChosenAt(5).own).back();
   meeting.own.set_revision(5);
   EXPECT_EQ(PhaseOf(After({}, meeting)), kRejoining);
@@ -86,7 +86,7 @@ TEST(FailoverRecord, SurvivorWithLaterWrites_KeepsItsData) {
 }
 
 TEST(FailoverMessage, MemberWithADamagedDatabase_SaysThatItCannotTell) {
-  GaveWay meeting{.own = ChosenAt(3).own, .other = {}, .unapplied_writes = 4};
+  ShutDown meeting{.own = ChosenAt(3).own, .other = {}, .unapplied_writes = 4};
   *meeting.other.mutable_succession()->add_ancestors() = LineageOf(ChosenAt(5).own).back();
   EXPECT_THAT(FailoverMessage(After({}, meeting)), testing::HasSubstr("up to 2 revisions"));
   meeting.unapplied_writes.reset();

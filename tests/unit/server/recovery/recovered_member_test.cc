@@ -1,0 +1,141 @@
+// The rules of a recovery that need no disk and no network.
+#include "server/recovery/recovered_member.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "server/archive/restored_revision.h"
+#include "server/bootstrap/bootstrap.h"
+#include "server/membership/initial_members.h"
+
+namespace kvd::server {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+constexpr archive::WallTime kYear2027 = 1'798'761'600'000;
+constexpr archive::WallTime kYear = 365LL * 24 * 3600 * 1000;
+
+TEST(RevisionAndTerm, RecoveryThatKnowsOfNoEarlierOne_PassesThemAll) {
+  int64_t revision = 5;
+  uint64_t term = 9;
+  for (archive::WallTime now = kYear2027; now < kYear2027 + 60'000; now += 10'000) {
+    const int64_t blind = RevisionAfter(5, now).value();
+    EXPECT_GT(blind, revision);
+    EXPECT_GT(TermAfter(2, blind, now), term);
+    for (int at_once = 0; at_once < 2; ++at_once) {
+      revision = RevisionAfter(revision, now).value() + 100'000;
+      term = TermAfter(term, revision, now) + 1;
+    }
+  }
+}
+
+TEST(RevisionAndTerm, WithAnyClock_Rise_AndTheTermFitsIn31Bits) {
+  for (const archive::WallTime now : {archive::WallTime{0}, kYear2027, kYear2027 + 58 * kYear, 200 * kYear}) {
+    for (const int64_t highest : {int64_t{1}, archive::kFifteenDigits / 2, (kYear2027 - kYear) * 1000}) {
+      const int64_t revision = RevisionAfter(highest, now).value();
+      EXPECT_GT(revision, highest + archive::kRaiseStep);
+      for (const uint64_t term : {uint64_t{2}, uint64_t{2'000'000'000}}) {
+        EXPECT_GT(TermAfter(term, revision, now), term);
+        EXPECT_LT(TermAfter(term, revision, now), uint64_t{1} << 31);
+      }
+    }
+  }
+}
+
+Config MemberOf(const std::string& initial_cluster) {
+  Config config = DefaultConfig();
+  config.initial_cluster = initial_cluster;
+  config.advertise_peer_urls = ParseInitialCluster(initial_cluster).value().begin()->second;
+  return config;
+}
+
+uint64_t IdAtFounding(const Config& config) {
+  return InitialMemberList{InitialMembers(config).value()}.cluster_id();
+}
+
+Evidence BackupOf(const Config& config) {
+  Evidence evidence;
+  evidence.source.members = InitialMembers(config).value();
+  for (const Member& member : evidence.source.members) evidence.source.member_ids.insert(member.id);
+  evidence.source.ancestry = {.epochs = {2}, .superseded = {1}, .term = 40};
+  evidence.source.ancestry.Add(evidence.source.members);
+  return evidence;
+}
+
+TEST(AncestryOf, VotersOfAnEarlierRecovery_CountOnlyWhileFewerThanThreeAreBack) {
+  const auto awaited = [](int64_t in_old_data, int64_t at_earlier_recovery) {
+    const Succession earlier = SuccessionAfter({.voters = at_earlier_recovery}, 2, 100);
+    Evidence evidence;
+    evidence.is_own_archive = true;
+    evidence.source.ancestry.Add(earlier);
+    evidence.old_data.voters = in_old_data;
+    if (in_old_data > 0) evidence.old_data.Add(earlier);
+    return AncestryOf(Config(), evidence).voters;
+  };
+  EXPECT_EQ(awaited(3, 5), 3);
+  EXPECT_EQ(awaited(5, 3), 5);
+  EXPECT_EQ(awaited(2, 5), 5);
+  EXPECT_EQ(awaited(0, 3), 0) << "the cluster may have grown since then";
+}
+
+TEST(AncestryOf, BackupOfAClusterThatHasGrown_KeepsTheIdOfItsFounders) {
+  const Config founded = MemberOf("a=http://a:1,b=http://b:1");
+  const Ancestry ancestry = AncestryOf(MemberOf("a=http://a:1,b=http://b:1,c=http://c:1"), BackupOf(founded));
+  EXPECT_EQ(ancestry.cluster_id, IdAtFounding(founded));
+  EXPECT_THAT(SuccessionAfter(ancestry, 3, 100).superseded(), ElementsAre(2, 1));
+  EXPECT_THAT(InheritedSuccession(ancestry).superseded(), ElementsAre(1));
+}
+
+TEST(AncestryOf, BackupOfAnotherCluster_SupersedesNothing_AlsoOnASharedTarget) {
+  const Config real = MemberOf("a=http://a:1,b=http://b:1"), copy = MemberOf("a=http://copy:1");
+  archive::Timeline of_real;
+  of_real.name.cluster_id = IdAtFounding(real);
+  of_real.epoch = 2;
+  Evidence evidence = BackupOf(real);
+  evidence.own_timelines = {&of_real};
+  const Ancestry ancestry = AncestryOf(copy, evidence);
+  EXPECT_EQ(ancestry.cluster_id, IdAtFounding(copy));
+  EXPECT_THAT(SuccessionAfter(ancestry, 3, 100).superseded(), IsEmpty());
+  EXPECT_THAT(ancestry.peer_urls, ElementsAre("http://copy:1"));
+  EXPECT_EQ(ancestry.term, 40);
+}
+
+TEST(AncestryOf, BackupOfTheSuccessorOfTheOldData_HasTheMembersToAsk) {
+  Evidence evidence = BackupOf(MemberOf("new=http://new:1"));
+  evidence.old_data.epochs = {1};
+  EXPECT_THAT(AncestryOf(MemberOf("a=http://a:1"), evidence).peer_urls,
+              ElementsAre("http://a:1", "http://new:1"));
+}
+
+TEST(SuccessionAfter, RecoveryAtOtherAddresses_AndEachLaterOne_ListNothingThatKvd07Obeys) {
+  const Config spare = MemberOf("a=http://spare:1,b=http://b:1");
+  Evidence evidence = BackupOf(MemberOf("a=http://a:1,b=http://b:1"));
+  for (const uint64_t epoch : {3, 4}) {
+    const Succession rehearsal = SuccessionAfter(AncestryOf(spare, evidence), epoch, 100);
+    EXPECT_THAT(rehearsal.superseded(), IsEmpty());
+    EXPECT_TRUE(Supersedes(rehearsal, 2));
+    evidence.old_data.Add(rehearsal);
+  }
+}
+
+TEST(FirstStateOfRecoveredMember, Copy_SupersedesOnlyWhatARecoveryHas) {
+  const Config real = MemberOf("a=http://a:1,b=http://b:1");
+  const auto record_of_copy = [&real](const Config& member) {
+    const Ancestry ancestry = AncestryOfCopy(member, BackupOf(real));
+    Succession succession;
+    succession.ParseFromString(
+        FirstStateOfRecoveredMember(ancestry, 9, 0, kYear2027, 1, /*is_copy=*/true)->succession);
+    return succession;
+  };
+  EXPECT_THAT(record_of_copy(real).superseded(), ElementsAre(1));
+  EXPECT_THAT(record_of_copy(real).originals(), ElementsAre(2));
+  EXPECT_EQ(record_of_copy(real).first_revision(), 9);
+  const Succession elsewhere = record_of_copy(MemberOf("a=http://copy:1,b=http://b:1"));
+  EXPECT_THAT(elsewhere.superseded(), IsEmpty());
+  EXPECT_THAT(elsewhere.peer_urls(), IsEmpty());
+}
+
+}  // namespace
+}  // namespace kvd::server
