@@ -46,7 +46,8 @@ ROWS = {
     "control-plane": [
         Row("CPU time of all three members", "control_plane", "CPU, s", " s",
             in_readme="a real control plane with 300 simulated nodes: CPU time of three members"),
-        Row("peak memory of a member", "control_plane", PEAK, " MiB", in_readme="the same control plane: peak memory of a member"),
+        Row("peak memory of a member", "control_plane", PEAK, " MiB",
+            in_readme="the same control plane: peak memory of a member"),
         Row("bytes written", "control_plane", "MiB written", " MiB")],
     "cloud-disk": [
         latency("2 ms for each write, one client, 4 kB: median latency", "ext4_latency_put_4k", "p50"),

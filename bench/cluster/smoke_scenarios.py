@@ -22,6 +22,9 @@ from session import Failed, Session, Unavailable
 from lib import testing
 from lib.cluster import Implementation, tied, wait_until
 
+# isort: split
+import page  # publish.py has put its folder on the path
+
 Measures = dict[str, dict[str, Any]]
 
 
@@ -117,8 +120,8 @@ def check_overload(measured: dict[str, Any]) -> None:
         result["rounds"][0]["etcd"]["1k_1000"]["ops_per_second"] = reached
         text = report.section(result)
         assert ("etcd in 1k_1000" in text) == is_slow and "kvd in 1k_" not in text, text
-        p99 = publish.page.latency("", "1k_1000", "p99")
-        assert ("did not sustain" in publish.page.Scenario(text).figure(p99, "etcd")) == is_slow
+        p99 = page.latency("", "1k_1000", "p99")
+        assert ("did not sustain" in page.Scenario(text).figure(p99, "etcd")) == is_slow
         assert verdicts() == (["not comparable"] * 5 if is_slow else ["holds"] * 5)
     result["rounds"][0]["kvd"]["1k_1000"]["ops_per_second"] = 900
     assert verdicts() == ["DOES NOT HOLD"] * 5
@@ -159,7 +162,7 @@ def check_labels() -> None:
                 assert table.read_text() == before
                 return str(error)
             assert "not measured" not in table.read_text()
-            return list(publish.page.sections_of(table.read_text()))
+            return list(page.sections_of(table.read_text()))
 
         assert attempt("idle", "kvd 8", releases["8"]) == ["idle"]
         assert attempt("list", "kvd 8", releases["8"]) == ["list", "idle"]
@@ -188,7 +191,7 @@ def check_publishing(results: publish.Results) -> None:
             "ops_per_second": 200, "cpu_us_per_op": 500, "member_peak_mib": 1}
         publish.publish(results, root, {})
         text = table.read_text()
-        after = publish.page.sections_of(text)
+        after = page.sections_of(text)
         assert after == {name: report.section(result) for name, result in results.items()}
         assert all("not measured" not in after[name] and "kvd 9" in after[name] for name in results), text
         assert after["kubernetes"].count("behind") == 1 and "| **100 behind** |" in after["kubernetes"], text
@@ -303,7 +306,8 @@ def long(kvbench: str, implementation: Implementation) -> None:
         cloud = SCENARIOS["cloud-disk"].measure(kvbench, implementation, 0.04)
         rounds = [{"kvd": cloud, "etcd": cloud}]
         assert all(line.values(rounds) for line in budget.LINES if line.scenario == "cloud-disk"), cloud
-        assert "writes of the device" in publish.headline(result_of("cloud-disk", cloud, "kvd 9"))
+        recorded = page.Scenario(report.section(result_of("cloud-disk", cloud, "kvd 9")))
+        assert all(recorded.figure(row, "kvd") != page.MISSING for row in page.ROWS["cloud-disk"] if "ext4" in row.measure), cloud
         figures = control_plane_work.measure(kvbench, implementation, 3, node_count=10)
     except Unavailable as error:
         testing.skip(str(error))
