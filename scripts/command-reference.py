@@ -2,23 +2,16 @@
 """Prints docs/kvctl.md or docs/kvutl.md, from what the program says with --help.
 
   command-reference.py build/release/bin/kvctl > docs/kvctl.md
+
+The text before and after the commands is in scripts/reference.
 """
+import pathlib
 import sys
 from collections.abc import Iterator
 
 from tool_help import Command, Flag, Tool, read_tool
 
-INTRODUCTIONS = {
-    "kvctl": """It has the commands, flags, output and exit codes of `etcdctl`, and more commands.
-[First steps](first-steps.md) shows it at work, and [Networking](bootstrapping.md#networking) explains endpoints and proxies.
-[Scripts](scripts.md) has the fields of `-w json`.
-
-A flag of every command can also be a variable: `--endpoints` is `KVCTL_ENDPOINTS` or `ETCDCTL_ENDPOINTS`. It is an error to
-set both the flag and its variable.""",
-    "kvutl": """It has the commands of `etcdutl`, and more. Only `cluster-file --rotate-cas` needs running members.
-[Recovery](recovery.md) and [Backup and restore](backup.md) show it at work.
-[Scripts](scripts.md) has the fields of `-w json`.""",
-}
+HANDWRITTEN = pathlib.Path(__file__).resolve().parent / "reference"
 
 
 def cell(text: str) -> str:
@@ -49,8 +42,10 @@ def command_section(tool: Tool, command: Command) -> Iterator[str]:
 
 
 def page(tool: Tool) -> Iterator[str]:
-    yield f"# {tool.name}\n\n<!-- Written by scripts/command-reference.py from `{tool.name} --help`. -->\n"
-    yield f"`{tool.name}` is {tool.summary}. {INTRODUCTIONS[tool.name]}"
+    before, after = (HANDWRITTEN / f"{tool.name}.md").read_text(encoding="utf-8").split("<!-- commands -->")
+    yield f"# {tool.name}\n"
+    yield f"<!-- Written by scripts/command-reference.py from `{tool.name} --help` and scripts/reference/{tool.name}.md. -->\n"
+    yield before.strip()
     yield code(tool.examples)
     yield "\n| topic | commands |\n|---|---|"
     for title, commands in tool.groups.items():
@@ -62,6 +57,7 @@ def page(tool: Tool) -> Iterator[str]:
         yield f"\n## {title}"
         for command in commands:
             yield from command_section(tool, command)
+    yield "\n" + after.strip()
 
 
 if __name__ == "__main__":

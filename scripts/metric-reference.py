@@ -4,6 +4,7 @@
   metric-reference.py > docs/metrics.md
 
 The script reads the source, because a running member shows many metrics only in some states.
+The text before and after the tables is in scripts/reference/metrics.md.
 """
 import pathlib
 import re
@@ -12,6 +13,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 SOURCE = pathlib.Path(__file__).resolve().parents[1] / "src"
+HANDWRITTEN = pathlib.Path(__file__).resolve().parent / "reference/metrics.md"
 NAME = r"(?:kvd|etcd|grpc_server|process|promhttp|os|go)_[a-z0-9_]+"
 # A call with a literal name and a literal help text, such as sink.Gauge("kvd_disk_free_bytes", "Free bytes ...", ...).
 CALL = re.compile(rf'(\w+)\(\s*"({NAME})",\s*((?:"[^"]*"\s*)+)[,)]')
@@ -46,13 +48,12 @@ SECTIONS = [
     ("kvd_leader_", "The preferred leader", "See [Prefer a leader](members.md#prefer-a-leader)."),
     ("kvd_(memory|disk|database)_", "Memory and disk space", "See [Sizing](sizing.md#memory)."),
     ("kvd_limit_", "Limits",
-     "Each [limit](limits.md#limits-for-some-keys-or-users) has these, by `prefix` or `user`. "
-     "Client URLs show them only to a user who\n"
-     "may see that limit. The URLs of `--listen-metrics-urls` show all, so keep tenants away from those."),
+     "Each [limit](tenants.md#limits) has these metrics, with the label `prefix` or `user`. On the client URLs, a user gets\n"
+     "only the limits that it may see. The URLs of `--listen-metrics-urls` show all limits, so keep tenants away from them."),
     ("kvd_trace_", "Traces", "These metrics exist with `--enable-distributed-tracing`. See [Traces](monitoring.md#traces)."),
     ("kvd_", "Members and requests", "[Requests are slow](troubleshooting.md#requests-are-slow) explains the stages of a write."),
     ("etcd_|grpc_", "Metrics of etcd",
-     "[Some of these](monitoring.md#what-differs-from-etcd) have another meaning than in etcd."),
+     "These metrics have the names of etcd 3.7. A few of them [have another meaning](#what-differs-from-etcd)."),
     ("", "The process", "The `go_` metrics exist for etcd's dashboards. They report kvd's threads and memory."),
 ]
 
@@ -76,15 +77,17 @@ def read_metrics() -> dict[str, Metric]:
 
 
 def page(metrics: dict[str, Metric]) -> Iterator[str]:
-    yield "# Metrics\n\n<!-- Written by scripts/metric-reference.py from the help texts in src. -->\n"
-    yield "This page lists all metrics of `/metrics`. [Monitoring](monitoring.md) says how to collect them."
-    yield "A member shows some metrics only while they apply: on the leader, with a flag, or after the first event of their kind."
+    before, after = HANDWRITTEN.read_text(encoding="utf-8").split("<!-- metrics -->")
+    yield "# Metrics\n"
+    yield "<!-- Written by scripts/metric-reference.py from the help texts in src and scripts/reference/metrics.md. -->\n"
+    yield before.strip()
     left = dict(sorted(metrics.items()))
     for pattern, title, introduction in SECTIONS:
         yield f"\n## {title}\n\n{introduction}\n\n| metric | type | meaning |\n|---|---|---|"
         for name in [name for name in left if re.match(pattern, name)]:
             metric = left.pop(name)
             yield f"| `{name}` | {metric.type} | {metric.help} |"
+    yield "\n" + after.strip()
 
 
 if __name__ == "__main__":

@@ -356,7 +356,7 @@ metrics:
     interval: 30s
     scrapeTimeout: ""
     relabelings: []
-  # The alerts of docs/alerts.md, and your own `rules`.
+  # The alerts of docs/monitoring.md, and your own `rules`.
   prometheusRule:
     enabled: false
     namespace: ""

@@ -71,7 +71,7 @@ struct OwnFacts {
 
 struct Condition {
   struct Problem {
-    const char* code = "";  // listed in docs/scripts.md; it never changes
+    const char* code = "";  // listed in docs/kvctl.md; it never changes
     std::string what;       // continues the name of the member
     std::string next;       // what the operator can do
     bool holds_calls_up = false;

@@ -47,7 +47,7 @@ struct ClusterReport {
   struct Problem {
     std::string what;
     std::string next;                      // what to do
-    std::string code = {};                 // listed in docs/scripts.md; it never changes
+    std::string code = {};                 // listed in docs/kvctl.md; it never changes
     uint64_t member = 0;                   // 0: the whole cluster, or a machine that is no member yet
     State state = State::kNeedsAttention;  // of the cluster, if this were its only problem
   };

@@ -20,7 +20,7 @@ class Node;
 
 class Problems {
  public:
-  // `code` is listed in docs/scripts.md, and never changes. `what` continues the name of the member.
+  // `code` is listed in docs/kvctl.md, and never changes. `what` continues the name of the member.
   using Add = std::function<void(const char* code, const std::string& what, const std::string& next)>;
 
   Problems(Node& node, PeerNetwork& network, const VoterReports& voters)

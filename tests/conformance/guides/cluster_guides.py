@@ -68,8 +68,7 @@ def check_cluster(environment, scratch, length):
         # Profiles take half a minute, and need Go and a browser.
         guide.check("monitoring.md", environment, scratch, [("curl -o profile", "#"), ("go tool pprof", "#")], at_least=3)
         check_metrics(f"http://{HOSTS[0]}:2379")
-        guide.check("limits.md", first, scratch, at_least=1)
-        guide.check("scripts.md", first, scratch, at_least=1)
+        guide.check("kvctl.md", first, scratch, at_least=1)
         if length == "short":
             return
         for member in members:
@@ -77,6 +76,19 @@ def check_cluster(environment, scratch, length):
         members[0].start()
         wait_until("the member finds no quorum", lambda: "this member finds no quorum" in members[0].log(), 60)
         guide.check("troubleshooting.md", environment, scratch, at_least=1)
+
+
+def check_tls(environment, scratch):
+    """The page prints the command of m1, and says how to change it for the others, and for a single machine."""
+    start = guide.Page("tls.md").block("kvd --name m1")
+    own, cluster = start.rstrip().rsplit("\n", 1)
+    members = [own.replace("m1", f"m{i}").replace(HOSTS[0], host).replace("/var/lib/kvd", f"tls{i}")
+               for i, host in enumerate(HOSTS, 1)]
+    starts = "".join(f"{member}\n{cluster} >> tls.log 2>&1 &\n" for member in members)
+    wait = "for _ in $(seq 60); do kvctl status > /dev/null 2>&1 && break; sleep 0.5; done\n"
+    replace = [(start, starts), guide.mortal("kvd --name"), ("kvctl status", wait + "kvctl status")]
+    replace += [(f"member m{i} {host}", f"member m{i} {' '.join(HOSTS)}") for i, host in enumerate(HOSTS, 1)]
+    guide.check("tls.md", environment, scratch, replace, at_least=6)
 
 
 def main():
@@ -88,7 +100,7 @@ def main():
     environment = {**clean_environment(), "ETCDCTL_COMMAND_TIMEOUT": "30s"}
     with Scratch() as scratch:
         check_cluster(environment, scratch, args.length)
-        guide.check("tls.md", environment, scratch, [guide.mortal("kvd --name")], at_least=1)
+        check_tls(environment, scratch)
 
 
 main()

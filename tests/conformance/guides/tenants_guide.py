@@ -90,6 +90,13 @@ def move(args, old, scratch):
     testing.step("a tenant moves")
 
 
+def other_limits(host):
+    assert host.follow("$ kvctl limit set") == "OK\nOK\n"
+    limits = json.loads(host.run("kvctl limit list -w json"))["limits"]
+    assert {limit.get("prefix") or limit["user"] for limit in limits if limit["writesPerSecond"] == 500} == {"/team1/", "alice"}
+    testing.step("any prefix and any user can have a limit")
+
+
 def small_disk(args, page, directory):
     os.mkdir(directory)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=800m", "none", directory], check=True)
@@ -123,6 +130,7 @@ def main():
             watches(host)
             recover(host)
             move(args, host, scratch)
+            other_limits(host)
         small_disk(args, page, f"{scratch}/small")
     page.names_only("kvctl status")
     page.finish()

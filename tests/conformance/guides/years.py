@@ -390,7 +390,7 @@ def first_day_with_mistakes(cluster):
 def tools_around(cluster):
     m1 = cluster.living[0]
     m1.run(MONITORING.take("kvutl client prometheus"))
-    files = dict(re.findall(r"(\w+)_file: (\S+)", MONITORING.block("scheme: https")))
+    files = dict(re.findall(r"(\w+)_file: (\S+)", MONITORING.block("scrape_configs:")))
     m1.run(f"curl -sf --cacert {files['ca']} --cert {files['cert']} --key {files['key']} https://host2:2379/metrics",
            says="etcd_server_has_leader 1")
     m1.run(MONITORING.take_block("kvutl client browser") + " -passout pass:word")

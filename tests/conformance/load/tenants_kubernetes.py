@@ -2,7 +2,7 @@
 creations and deletions, and with lists and watches that it does not read. The other two must fail no request. The alerts and
 `kvctl status` must name the first, which then deletes its namespace and recovers. At the end the second moves to another cluster.
 
-kvd: that. etcd: the same load on etcd 3.7, which has no limits. Both print the table of the page."""
+kvd: that. etcd: the same load on etcd 3.7, which has no limits. Both print the table of docs/benchmarks.md."""
 import contextlib
 import http.client
 import itertools

@@ -1,5 +1,5 @@
-"""With -w json, each of kvd's own commands prints JSON or nothing, and docs/scripts.md has its fields. The commands come from the
-tools' help, so a new one fails this test until it is run here."""
+"""With -w json, each of kvd's own commands prints JSON or nothing, and the tool's page in docs has its fields. The commands come
+from the tools' help, so a new one fails this test until it is run here."""
 import copy
 import json
 import os
@@ -15,7 +15,6 @@ from lib import testing
 from lib.cluster import Cluster, Member, clean_environment, free_port, wait_until
 from tool_help import read_tool
 
-MANUAL = (ROOT / "docs/scripts.md").read_text()
 OF_ETCD = {
     "kvctl": "put|get|del|txn|watch|lock|elect|compaction|defrag|move-leader|make-mirror|version|completion|"
              "lease (grant|keep-alive|timetolive|list|revoke)|endpoint (health|status|hashkv)|alarm (list|disarm)|"
@@ -26,11 +25,16 @@ OF_ETCD = {
 }
 
 
+def section(tool, title):
+    return (ROOT / f"docs/{tool}.md").read_text().split(f"## {title}\n")[1].split("##")[0]
+
+
 def documented(tool, command):
     if command == "status":
-        text = MANUAL.split("## Status")[1].split("###")[0]
+        text = section(tool, "Fields of status")
     else:
-        rows = re.findall(r"^\| (.*?) \| (.*)", MANUAL.split(f"## Fields of {tool}")[1].split("##")[0], re.MULTILINE)
+        table = section(tool, "Fields of other commands" if tool == "kvctl" else "Scripts")
+        rows = re.findall(r"^\| (.*?) \| (.*)", table, re.MULTILINE)
         text = "".join(fields for commands, fields in rows if f"`{command}`" in commands)
     return {"error", "base64", *re.findall(r"`(\w+)`", text)}
 
@@ -65,7 +69,7 @@ class Tool:
             return None
         result = json.loads(done.stdout)
         unknown = set(names_in(result)) - documented(self.name, command)
-        assert not unknown, f"docs/scripts.md lacks {unknown} of {command}"
+        assert not unknown, f"docs/{self.name}.md lacks {unknown} of {command}"
         self.seen.add(command)
         return result
 
@@ -80,7 +84,7 @@ def check_codes_are_documented():
     files = [*ROOT.glob("tools/kvctl/status/*.cc"), *ROOT.glob("src/server/member/*.cc"), *ROOT.glob("src/common/health/*.cc"),
              ROOT / "src/server/node/problems.cc"]
     source = "".join(file.read_text() for file in files)
-    listed = set(re.findall(r"`(\w+)`(?=.* \| )", MANUAL.split("### Problem codes")[1].split("##")[0]))
+    listed = set(re.findall(r"`(\w+)`(?=.* \| )", section("kvctl", "Problem codes")))
     assert not {code for code in listed if f'"{code}"' not in source}, "a released code is gone"
     unlisted = set(re.findall(r'(?:\s[aA]dd\(|problems.push_back\(\s*\{)\s*"(\w+)",', source)) - listed
     assert not unlisted, unlisted

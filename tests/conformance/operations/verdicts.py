@@ -112,11 +112,11 @@ def alarms_at_a_start(args):
 
 
 def runbooks():
-    with open(ALERTS) as rules, open(os.path.join(releases.ROOT, "docs", "alerts.md")) as page:
-        alerts, sections = yaml.safe_load(rules)["groups"][0]["rules"], page.read().split("\n## ")[1:]
+    with open(ALERTS) as rules, open(os.path.join(releases.ROOT, "docs", "monitoring.md")) as page:
+        alerts, sections = yaml.safe_load(rules)["groups"][0]["rules"], re.split(r"\n##+ ", page.read())[1:]
     text_at = {re.sub(r"[^\w-]", "", text.splitlines()[0].lower().replace(" ", "-")): text for text in sections}
     for alert in alerts:
-        assert re.search(rf"\b{alert['alert']}\b", text_at[alert["annotations"]["runbook_url"].split("alerts.md#")[1]]), alert
+        assert re.search(rf"\b{alert['alert']}\b", text_at[alert["annotations"]["runbook_url"].split("monitoring.md#")[1]]), alert
     testing.step("each alert links the section that describes it")
 
 

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. docs/alerts.md says what to do for each. The links lead to the manual that the package installs.
+# Alerts for Prometheus. docs/monitoring.md says what to do for each. The links lead to the manual that the package installs.
 #
 # The members are targets of a job whose name contains "kvd" or "etcd", one job for each cluster.
 groups:
@@ -13,7 +13,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} does not serve all requests."
           description: kvctl status names the cause and the next step.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdProblem
         expr: max by (job, code, member) (kvd_problems{job=~".*(kvd|etcd).*", state!="healthy"}) > 0
@@ -23,7 +23,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the problem {{ $labels.code }}{{ with $labels.member }} at {{ . }}{{ end }}."
           description: kvctl status has the details and the next step.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdSettingsDiffer
         expr: max by (job, code) (kvd_problems{job=~".*(kvd|etcd).*", code=~"settingsDiffer|archiveUnwritable"}) > 0
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: The members of {{ $labels.job }} differ in their settings, or in their access to the archive.
           description: kvctl status names the members.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdMemberDown
         expr: up{job=~".*(kvd|etcd).*"} == 0
@@ -43,7 +43,7 @@ groups:
         annotations:
           summary: A member of {{ $labels.job }} does not respond.
           description: Prometheus has not reached {{ $labels.instance }} for five minutes. The others go on as long as they are a majority.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       # Without targets there are no series, so no other alert can fire.
       - alert: KvdNoMembers
@@ -54,7 +54,7 @@ groups:
         annotations:
           summary: Prometheus knows no member of the cluster.
           description: No pod has an address, or no job scrapes the members. No other alert of kvd can fire.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdMajorityLost
         expr: |
@@ -67,7 +67,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no majority: it takes no writes."
           description: Only {{ $value | humanizePercentage }} of the voters respond.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdNoLeader
         expr: etcd_server_has_leader{job=~".*(kvd|etcd).*"} == 0
@@ -77,7 +77,7 @@ groups:
         annotations:
           summary: A member of {{ $labels.job }} knows no leader.
           description: "{{ $labels.instance }} serves neither writes nor linearizable reads."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       # A member that restarts hands the leadership over, and may take it back for its priority.
       - alert: KvdLeaderChanges
@@ -91,7 +91,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} changes its leader again and again."
           description: "{{ $value | humanize }} changes in a quarter of an hour. Writes wait during each."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdRequestsFail
         expr: |
@@ -106,7 +106,7 @@ groups:
         annotations:
           summary: Requests to {{ $labels.job }} fail.
           description: "{{ $value | humanizePercentage }} of the calls of {{ $labels.grpc_method }} fail on {{ $labels.instance }}."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#requests
 
       - alert: KvdRequestsSlow
         expr: |
@@ -119,7 +119,7 @@ groups:
         annotations:
           summary: Requests to {{ $labels.job }} are slow.
           description: One in a hundred requests of type {{ $labels.type }} takes longer than {{ $value | humanizeDuration }} on {{ $labels.instance }}.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#requests
 
       - alert: KvdWritesTimeOut
         expr: rate(etcd_server_proposals_failed_total{job=~".*(kvd|etcd).*"}[5m]) > 0.1
@@ -129,7 +129,7 @@ groups:
         annotations:
           summary: Writes to {{ $labels.job }} time out.
           description: "{{ $labels.instance }} gives up {{ $value | humanize }} requests a second that no majority has confirmed."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#requests
 
       - alert: KvdLogDiskSlow
         expr: |
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: The disk of the log of {{ $labels.instance }} is slow.
           description: One in a hundred syncs takes longer than {{ $value | humanizeDuration }}. Each write waits for a sync.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#requests
 
       - alert: KvdDatabaseDiskSlow
         expr: |
@@ -151,7 +151,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.instance }} takes writes slowly.
           description: One in a hundred writes to it takes longer than {{ $value | humanizeDuration }}.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#requests
 
       - alert: KvdNetworkSlow
         expr: |
@@ -162,7 +162,7 @@ groups:
         annotations:
           summary: The network between members of {{ $labels.job }} is slow.
           description: A response of member {{ $labels.To }} to {{ $labels.instance }} takes {{ $value | humanizeDuration }}.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdFollowerBehind
         expr: kvd_follower_stalled_seconds{job=~".*(kvd|etcd).*"} > 60
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: A member of {{ $labels.job }} gets no more data.
           description: Member {{ $labels.To }} has lacked entries for {{ $value | humanizeDuration }}, says the leader {{ $labels.instance }}.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdLimitNearlyReached
         expr: |
@@ -186,7 +186,7 @@ groups:
         annotations:
           summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} is near its limit."
           description: "It uses {{ $value | humanizePercentage }} of the space, or of the writes per second, that it may take."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#tenants
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#tenants
 
       - alert: KvdLimitRefuses
         expr: sum by (job, prefix, user) (increase(kvd_limit_refusals_total{job=~".*(kvd|etcd).*"}[5m])) > 0
@@ -196,7 +196,7 @@ groups:
         annotations:
           summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} gets writes refused."
           description: kvctl status names the limit.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#tenants
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#tenants
 
       - alert: KvdWatchesBehind
         expr: sum by (job, prefix, user) (kvd_limit_watches_behind{job=~".*(kvd|etcd).*"}) > 0
@@ -206,7 +206,7 @@ groups:
         annotations:
           summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} has watches that are behind."
           description: kvctl top names the clients.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#tenants
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#tenants
 
       - alert: KvdQuotaNearlyUsed
         expr: |
@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.job }} is nearly full.
           description: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota. At 100 % the cluster takes no more writes."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdDatabaseGrows
         expr: |
@@ -229,7 +229,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.job }} will be full within four hours.
           description: "{{ $labels.instance }} grows as fast as in the last four hours."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdDiskNearlyFull
         expr: max by (job, instance) (kvd_problems{job=~".*(kvd|etcd).*", code=~"diskNearlyFull|diskFull"}) > 0
@@ -239,7 +239,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full.
           description: The member refuses writes, or will do so soon.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdDiskFills
         expr: predict_linear(kvd_disk_free_bytes{job=~".*(kvd|etcd).*"}[4h], 4 * 3600) < 0
@@ -249,7 +249,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within four hours.
           description: Its free space falls as fast as in the last four hours.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdAlarmRaised
         expr: max by (job, alarm_type) (etcd_debugging_server_alarms{job=~".*(kvd|etcd).*"}) > 0
@@ -258,7 +258,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has raised the alarm {{ $labels.alarm_type }}."
           description: NOSPACE refuses writes, CORRUPT also other requests.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdSplitBrain
         expr: kvd_cluster_rival_side{job=~".*(kvd|etcd).*"} > 0
@@ -269,7 +269,7 @@ groups:
           description: >-
             `kvctl status` names the other side. Save a backup of each side. Then end one of them with
             `systemctl disable --now kvd` on each of its machines.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdMemberOfOtherHistory
         expr: kvd_server_members_of_other_history{job=~".*(kvd|etcd).*"} > 0
@@ -279,7 +279,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses a member that has another history."
           description: A restore, a founding or --force-new-cluster has not reached all members.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdMemberRepairedItself
         expr: time() - kvd_self_repair_last_timestamp_seconds{job=~".*(kvd|etcd).*"} < 6 * 3600
@@ -288,7 +288,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced its database by a snapshot of the leader."
           description: The database was damaged or differed from that of the majority. Check the disk and the memory.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       - alert: KvdMemberRepairsItselfOften
         expr: |
@@ -299,7 +299,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced its database {{ $value }} times within a day."
           description: Its disk or its memory is probably failing. Replace the member.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       # A member in the minority stops within seconds. A difference that lasts has no majority to decide it.
       - alert: KvdMembersDiffer
@@ -312,7 +312,7 @@ groups:
         annotations:
           summary: The members of {{ $labels.job }} have different data.
           description: No member has been singled out, so clients get different results from different members.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       - alert: KvdMembersNotCompared
         expr: max by (job) (kvd_digest_missed_peers{job=~".*(kvd|etcd).*"}) > 0
@@ -322,7 +322,7 @@ groups:
         annotations:
           summary: The members of {{ $labels.job }} cannot compare their data.
           description: A member has been unreachable or far behind for 30 minutes.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       - alert: KvdMemberOutOfService
         expr: kvd_server_out_of_service{job=~".*(kvd|etcd).*"} > 0
@@ -332,7 +332,7 @@ groups:
         annotations:
           summary: The member {{ $labels.instance }} is out of service.
           description: It votes, but serves no clients. kvctl status has the cause.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdDatabaseDamaged
         expr: kvd_database_damaged{job=~".*(kvd|etcd).*"} > 0
@@ -341,7 +341,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.instance }} is damaged, and waits for a repair.
           description: The member serves the intact data. A request that reads the damaged part fails.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       - alert: KvdLogDamaged
         expr: |
@@ -352,7 +352,7 @@ groups:
         annotations:
           summary: The scrub has found damage in the log of {{ $labels.instance }}.
           description: Check the disk. Do not restart the member until it has removed the damaged segment.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       - alert: KvdScrubOverdue
         expr: |
@@ -364,7 +364,7 @@ groups:
         annotations:
           summary: The files of {{ $labels.instance }} have not been checked for more than two scrub intervals.
           description: The scrub cannot open a file, or its rate is too low for the size of the database.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#damaged-or-different-data
 
       - alert: KvdMemoryShort
         expr: rate(kvd_memory_refusals_total{job=~".*(kvd|etcd).*"}[5m]) > 0
@@ -374,7 +374,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses requests because its memory is short."
           description: "{{ $value | humanize }} refusals a second of kind {{ $labels.refused }}."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdFilesNearlyUsed
         expr: |
@@ -385,7 +385,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can soon accept no more connections."
           description: "{{ $value | humanizePercentage }} of its file descriptors are open."
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdCertificateExpiresSoon
         expr: kvd_tls_certificate_expiry_timestamp_seconds{job=~".*(kvd|etcd).*"} - time() < 30 * 86400
@@ -395,7 +395,7 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.instance }} expires within 30 days, or has expired.
           description: Replace "{{ $labels.subject }}" in {{ $labels.file }}.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#certificates
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#certificates
 
       - alert: KvdCertificateExpires
         expr: kvd_tls_certificate_expiry_timestamp_seconds{job=~".*(kvd|etcd).*", use="own"} - time() < 3 * 86400
@@ -405,7 +405,7 @@ groups:
         annotations:
           summary: A certificate that {{ $labels.instance }} presents expires within 3 days, or has expired.
           description: Replace "{{ $labels.subject }}" in {{ $labels.file }}.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#certificates
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#certificates
 
       # The leader decides: where each member has a directory of its own, those of the followers are out of date.
       - alert: KvdBackupNotRestorable
@@ -418,7 +418,7 @@ groups:
         annotations:
           summary: The newest state of {{ $labels.job }} cannot be restored from its archive.
           description: The target cannot be read, or lacks a file, and the leader has not been able to write a new base.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#the-archive
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
 
       - alert: KvdBackupOld
         expr: min by (job) (kvd_backup_newest_restorable_age_seconds{job=~".*(kvd|etcd).*"}) > 300
@@ -428,7 +428,7 @@ groups:
         annotations:
           summary: The archive of {{ $labels.job }} is not up to date.
           description: The newest state that can be restored is {{ $value | humanizeDuration }} old.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#the-archive
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
 
       - alert: KvdBackupLostFiles
         expr: max by (job) (increase(kvd_backup_breaks_total{job=~".*(kvd|etcd).*"}[1h])) > 0
@@ -437,4 +437,4 @@ groups:
         annotations:
           summary: The archive of {{ $labels.job }} had a break within the last hour.
           description: Files were missing or damaged. Points in time between the break and the next base may be lost.
-          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#the-archive
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
