@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "server/archive/restored_revision.h"
+#include "server/archive/format.h"
 
 namespace kvd::server::archive {
 namespace {

@@ -83,6 +83,10 @@ inline constexpr std::string_view kRevisionPrefix = "revision-";
 // For reading. Writers begin a new segment much earlier, but a single entry may be large.
 inline constexpr size_t kMaxSegmentBytes = size_t{1} << 31;
 
+// A restore raises the revision by a multiple of this step, which covers 10,000 writes a second for more than a day.
+// A restore from a file raises it by one step.
+inline constexpr int64_t kRaiseStep = 1'000'000'000;
+
 // Milliseconds since 1970 UTC.
 using WallTime = int64_t;
 WallTime ToWallTime(base::Nanos wall);

@@ -21,9 +21,6 @@
 
 namespace kvd::server::archive {
 
-// 10,000 writes a second for more than a day. A restore from a file raises by one step.
-inline constexpr int64_t kRaiseStep = 1'000'000'000;
-
 // Of RevisionByClock.
 inline constexpr int64_t kRevisionsPerSecond = 50'000;
 inline constexpr int64_t kFifteenDigits = 100'000'000'000'000;

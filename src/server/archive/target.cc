@@ -74,4 +74,12 @@ absl::StatusOr<std::unique_ptr<Target>> OpenTarget(std::string_view url, base::F
   return SealTarget(*std::move(target), std::move(key));
 }
 
+absl::StatusOr<std::unique_ptr<Target>> OpenTargetOf(const Config& config, base::FileSystem& fs) {
+  if (config.backup_to.empty()) return nullptr;
+  absl::StatusOr<std::unique_ptr<Target>> target = OpenTarget(
+      config.backup_to, fs, {.s3 = config.s3_access, .key_file = config.backup_encryption_key_file});
+  if (target.ok()) return target;
+  return absl::Status(target.status().code(), base::StrCat("--backup-to: ", target.status().message()));
+}
+
 }  // namespace kvd::server::archive

@@ -81,5 +81,7 @@ struct TargetOptions {
 // must outlive it. Errors: kInvalidArgument; those of reading the key.
 absl::StatusOr<std::unique_ptr<Target>> OpenTarget(std::string_view url, base::FileSystem& fs,
                                                    const TargetOptions& options);
+// The same for the --backup-to of a member. Returns null without that flag.
+absl::StatusOr<std::unique_ptr<Target>> OpenTargetOf(const Config& config, base::FileSystem& fs);
 
 }  // namespace kvd::server::archive

@@ -277,15 +277,6 @@ BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target
 }
 BackupWriter::~BackupWriter() = default;
 
-absl::StatusOr<std::unique_ptr<archive::Target>> BackupWriter::OpenTarget(const Config& config,
-                                                                          base::FileSystem& fs) {
-  if (config.backup_to.empty()) return nullptr;
-  absl::StatusOr<std::unique_ptr<archive::Target>> target = archive::OpenTarget(
-      config.backup_to, fs, {.s3 = config.s3_access, .key_file = config.backup_encryption_key_file});
-  if (target.ok()) return target;
-  return absl::Status(target.status().code(), absl::StrCat("--backup-to: ", target.status().message()));
-}
-
 void BackupWriter::Start() {
   impl_->archiver.Start();
 }

@@ -24,9 +24,6 @@ class BackupWriter {
   // one thread, runs the other executors in it. May be empty.
   using BeforeWait = std::function<void(const base::Notification&)>;
 
-  // Checks the settings. Null without --backup-to. Errors: kInvalidArgument; those of reading the key.
-  static absl::StatusOr<std::unique_ptr<archive::Target>> OpenTarget(const Config& config,
-                                                                     base::FileSystem& fs);
   // Before the node starts.
   BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
                base::Executor& executor, BeforeWait before_wait = nullptr);

@@ -20,14 +20,10 @@
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/input_text.h"
-#include "server/member/backup_writer.h"
 #include "server/member/certificate_faults.h"
 #include "server/member/credentials.h"
-#include "server/member/descriptors.h"
 #include "server/member/failover_start.h"
 #include "server/member/member_start.h"
-#include "server/member/memory_shares.h"
-#include "server/member/part_options.h"
 #include "server/member/path_checks.h"
 #include "server/membership/peers_file.h"
 #include "server/node/peers/peer_paths.h"
@@ -51,11 +47,11 @@ void PrintLine(std::string_view kind, std::string_view text) {
 }
 
 // The ports and the data.
-std::vector<absl::Status> CheckStoppedMember(const Config& config) {
-  const absl::StatusOr<DescriptorShares> descriptors = PrepareDescriptors();
-  if (!descriptors.ok()) return {descriptors.status()};
+std::vector<absl::Status> CheckStoppedMember(const Config& config, MakeDiskOptions disk_options) {
+  const absl::StatusOr<DiskOptions> options = disk_options();
+  if (!options.ok()) return {options.status()};
   base::ThreadExecutor background("background");
-  MemberDisk disk(DiskOptionsOf(config, *descriptors, ShareMemory(0)), base::PosixFileSystem(), background);
+  MemberDisk disk(*options, base::PosixFileSystem(), background);
   MemberStart start(config, disk, background.clock(), /*cancel_fd=*/-1);
   std::vector<absl::Status> results = {start.ports().ReserveForPeers(), start.ports().ReserveForClients(),
                                        start.CheckAlone()};
@@ -71,7 +67,7 @@ std::vector<absl::Status> CheckNamedFiles(const Config& config) {
       CheckOwnCertificates(config),
       LoadCredentials(config, base::SystemClock()).status(),
       SystemBootstrapEnvironment(config).status(),
-      BackupWriter::OpenTarget(config, base::PosixFileSystem()).status(),
+      archive::OpenTargetOf(config, base::PosixFileSystem()).status(),
       CheckPaths(config),
   };
   for (const std::string& output : config.log_outputs) {
@@ -142,12 +138,13 @@ std::vector<std::string> ProblemsOfPeerCertificate(const Config& config) {
   return problems;
 }
 
-std::vector<absl::Status> CheckMachine(const Config& config) {
+std::vector<absl::Status> CheckMachine(const Config& config, MakeDiskOptions disk_options) {
   std::vector<absl::Status> results = CheckNamedFiles(config);
   WarnOfClientUrls(config);
   // The settings are often checked before a restart, for which the running member is no obstacle.
   if (CheckNoMemberRuns(config, base::PosixFileSystem()).ok()) {
-    for (absl::Status& result : CheckStoppedMember(config)) results.push_back(std::move(result));
+    for (absl::Status& result : CheckStoppedMember(config, disk_options))
+      results.push_back(std::move(result));
   } else {
     PrintLine("warning: ",
               base::StrCat("a member runs on ", config.data_dir,
@@ -158,7 +155,7 @@ std::vector<absl::Status> CheckMachine(const Config& config) {
 
 }  // namespace
 
-int CheckConfig(const ParseResult& parsed) {
+int CheckConfig(const ParseResult& parsed, MakeDiskOptions disk_options) {
   PrintSettings(parsed.settings);
   for (const Notice& warning : parsed.warnings) PrintLine("warning: ", warning.ToString());
   std::vector<std::string> problems;
@@ -170,7 +167,8 @@ int CheckConfig(const ParseResult& parsed) {
     base::InitLogging({.level = base::LogLevel::kWarn, .format = base::LogOptions::Format::kText})
         .IgnoreError();
     const absl::StatusOr<Config> config = AfterFailover(parsed.config, base::PosixFileSystem());
-    for (const absl::Status& result : config.ok() ? CheckMachine(*config) : std::vector{config.status()}) {
+    for (const absl::Status& result :
+         config.ok() ? CheckMachine(*config, disk_options) : std::vector{config.status()}) {
       std::string message = WithoutUrlPasswords(std::string(result.message()));
       if (result.ok() || std::find(problems.begin(), problems.end(), message) != problems.end()) continue;
       problems.push_back(std::move(message));

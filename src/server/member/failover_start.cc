@@ -15,6 +15,7 @@
 #include "server/recovery/recovered_member.h"
 #include "server/recovery/split_brain.h"
 #include "server/replica/offline_machine.h"
+#include "server/replica/succession_row.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

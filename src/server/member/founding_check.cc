@@ -7,7 +7,6 @@
 #include "base/strings.h"
 #include "server/archive/catalogue.h"
 #include "server/config/start_checks.h"
-#include "server/member/backup_writer.h"
 #include "server/membership/renamed_data/renames.h"
 
 namespace kvd::server {
@@ -69,7 +68,7 @@ absl::Status CheckArchiveBeforeFounding(const Config& config, base::FileSystem& 
                                         uint64_t member_id) {
   constexpr std::chrono::seconds kPatience{10};
   // Not the writer's target, because an interrupted one stays so.
-  const absl::StatusOr<std::unique_ptr<archive::Target>> target = BackupWriter::OpenTarget(config, fs);
+  const absl::StatusOr<std::unique_ptr<archive::Target>> target = archive::OpenTargetOf(config, fs);
   if (!target.ok() || *target == nullptr) return target.status();
   base::ThreadExecutor timer("archive-check");
   timer.PostAfter(kPatience, [&target] { (*target)->Interrupt(); });

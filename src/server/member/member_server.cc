@@ -415,7 +415,7 @@ absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& 
 
   // 2. Inspect the archive's target, certificates, paths, ports and data.
   absl::StatusOr<std::unique_ptr<archive::Target>> backup_target =
-      BackupWriter::OpenTarget(member->config, base::PosixFileSystem());
+      archive::OpenTargetOf(member->config, base::PosixFileSystem());
   if (!backup_target.ok()) return backup_target.status();
   const absl::StatusOr<MemberStart::Facts> facts = member->start.Inspect();
   if (!facts.ok()) return facts.status();

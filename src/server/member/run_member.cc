@@ -29,6 +29,7 @@
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
+#include "server/member/part_options.h"
 #include "server/membership/peers_file.h"
 
 // Protobuf 22 has replaced this header by Abseil's logging.
@@ -252,7 +253,13 @@ base::LogOptions LogOptionsOf(const Config& config) {
 
 int RunMember(const ParseResult& parsed, int* signal_out) {
   *signal_out = 0;
-  if (parsed.action == ParseResult::Action::kCheck) return CheckConfig(parsed);
+  if (parsed.action == ParseResult::Action::kCheck) {
+    return CheckConfig(parsed, [&parsed]() -> absl::StatusOr<DiskOptions> {
+      const absl::StatusOr<DescriptorShares> descriptors = PrepareDescriptors();
+      if (!descriptors.ok()) return descriptors.status();
+      return DiskOptionsOf(parsed.config, *descriptors, ShareMemory(0));
+    });
+  }
   const StopEvents stop;  // before there is another thread, which would not have the signals blocked
   signal(SIGPIPE, SIG_IGN);
   // Programs that rotate logs send it. The audit log notices by itself that its file was renamed.

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "server/archive/restored_revision.h"
-#include "server/restore/restored_member.h"
+#include "server/replica/succession_row.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -20,5 +20,5 @@ kvd_part(server replica
     stored_log.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_common_errors kvd_server_membership kvd_server_requests
     absl::synchronization absl::flat_hash_map absl::any_invocable
-  PRIVATE_DEPS kvd_server_disk kvd_common_kubernetes kvd_server_lease kvd_server_restore kvd_wal kvd_proto absl::flat_hash_set absl::strings
+  PRIVATE_DEPS kvd_server_disk kvd_common_kubernetes kvd_server_lease kvd_wal kvd_proto absl::flat_hash_set absl::strings
     absl::time)

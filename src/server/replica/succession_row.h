@@ -5,13 +5,16 @@
 
 #include <algorithm>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "kvdpb/peers.pb.h"
-#include "server/restore/restored_member.h"
 #include "storage/store.h"
 
 namespace kvd::server {
+
+// The key of the record in the bucket "cluster".
+inline constexpr std::string_view kSuccessionKey = "kvdSuccession";
 
 // A recovery may have dropped this address before its member joined. It is no longer one of the cluster's own.
 inline void ForgetRemoved(const std::vector<std::string>& peer_urls, kvdpb::Succession& succession) {

@@ -19,6 +19,7 @@
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
 #include "server/membership/version.h"
+#include "server/replica/succession_row.h"
 #include "server/requests/alarm.h"
 #include "server/restore/staged_directory.h"
 #include "storage/engine/rocks_engine.h"

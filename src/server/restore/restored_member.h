@@ -41,9 +41,6 @@ struct RestoredRevisions {
   int64_t restored = 0;
 };
 
-// In the bucket "cluster" (recovery/succession.h).
-inline constexpr std::string_view kSuccessionKey = "kvdSuccession";
-
 // How the new member differs from its backup.
 struct FirstState {
   int64_t raise = 0;  // of the revision
