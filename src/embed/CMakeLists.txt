@@ -30,7 +30,7 @@ target_include_directories(kvd_embed
 # The loader searches some 70 libraries for each symbol, in this order. These define most symbols, and save it a third of its time.
 target_link_libraries(kvd_embed PRIVATE ${KVD_ROCKSDB_LIBRARY} stdc++ protobuf::libprotobuf gRPC::grpc)
 target_link_libraries(kvd_embed PRIVATE kvd_warnings kvd_base kvd_client kvd_net kvd_net_startup kvd_proto kvd_server_bootstrap
-  kvd_server_config kvd_server_disk kvd_server_member kvd_server_recovery kvd_server_restore kvd_storage kvd_storage_image kvd_wal
+  kvd_server_config kvd_server_disk kvd_server_member kvd_server_recovery kvd_server_start kvd_storage kvd_storage_image kvd_wal
   Boost::headers gRPC::grpc++ absl::cleanup absl::status absl::statusor absl::synchronization OpenSSL::Crypto)
 # Name lookups and starts run on detached threads, so the library stays loaded after dlclose.
 target_link_options(kvd_embed PRIVATE -Wl,--exclude-libs,ALL -Wl,-z,nodelete)

@@ -24,12 +24,12 @@
 #include "server/config/url.h"
 #include "server/disk/data_version.h"
 #include "server/disk/repair_record.h"
-#include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
 #include "server/membership/memory_mark.h"
 #include "server/recovery/ancestry.h"
-#include "server/restore/file_owner.h"
-#include "server/restore/former_directories.h"
+#include "server/recovery/failover/failover_start.h"
+#include "server/recovery/restore/file_owner.h"
+#include "server/recovery/restore/former_directories.h"
 #include "wal/wal.h"
 
 namespace kvd::embed {

@@ -7,9 +7,9 @@
 #include "client/waits.h"
 #include "embed/member_config.h"
 #include "kvd/member.h"
-#include "server/recovery/point_in_time.h"
-#include "server/recovery/restore.h"
-#include "server/recovery/stopped_member.h"
+#include "server/recovery/failover/stopped_member.h"
+#include "server/recovery/replay/point_in_time.h"
+#include "server/recovery/restore/restore.h"
 
 namespace kvd {
 namespace embed {

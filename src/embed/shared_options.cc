@@ -15,7 +15,7 @@
 #include "base/strings.h"
 #include "client/connection.h"
 #include "embed/byte_locks.h"
-#include "server/restore/file_owner.h"
+#include "server/recovery/restore/file_owner.h"
 
 namespace kvd::embed {
 namespace {

@@ -25,7 +25,7 @@ add_library(kvutl_lib STATIC
   version_command.cc)
 target_include_directories(kvutl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvutl_lib
-  PUBLIC kvd_cli kvd_server_recovery kvd_server_restore absl::status absl::statusor absl::strings absl::time
+  PUBLIC kvd_cli kvd_server_recovery absl::status absl::statusor absl::strings absl::time
   PRIVATE kvd_warnings kvd_base kvd_proto kvd_raft kvd_wal kvd_server_bootstrap kvd_server_config kvd_server_disk kvd_server_membership kvd_storage
     kvd_net_startup kvd_net_tls kvd_server_requests kvd_storage_image)
 kvd_compile_together(kvutl_lib proto)

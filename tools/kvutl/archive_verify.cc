@@ -17,7 +17,7 @@
 #include "base/strings.h"
 #include "print_facts.h"
 #include "server/archive/epochs.h"
-#include "server/recovery/archive_replay.h"
+#include "server/recovery/replay/archive_replay.h"
 
 namespace kvd::utl {
 namespace {

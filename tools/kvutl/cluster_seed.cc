@@ -13,7 +13,7 @@
 #include "command.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/membership/renamed_data/renames.h"
-#include "server/restore/staged_directory.h"
+#include "server/recovery/restore/staged_directory.h"
 
 namespace kvd::utl {
 namespace {

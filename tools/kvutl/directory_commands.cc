@@ -22,8 +22,8 @@
 #include "server/disk/data_version.h"
 #include "server/disk/repair_record.h"
 #include "server/membership/version_rules.h"
-#include "server/restore/file_owner.h"
-#include "server/restore/staged_directory.h"
+#include "server/recovery/restore/file_owner.h"
+#include "server/recovery/restore/staged_directory.h"
 
 namespace kvd::utl {
 namespace {

@@ -12,7 +12,7 @@
 #include "offline_member.h"
 #include "server/disk/snapshot_file.h"
 #include "server/membership/version.h"
-#include "server/restore/staged_directory.h"
+#include "server/recovery/restore/staged_directory.h"
 
 namespace kvd::utl {
 

@@ -9,7 +9,7 @@
 #include "command.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/log_records.h"
-#include "server/replica/offline_machine.h"
+#include "server/recovery/offline_machine.h"
 #include "server/requests/log_entry.h"
 
 namespace kvd::utl {

@@ -11,7 +11,7 @@
 #include "command.h"
 #include "restored_cluster.h"
 #include "server/config/config.h"
-#include "server/recovery/restore.h"
+#include "server/recovery/restore/restore.h"
 
 namespace kvd::utl {
 

@@ -14,7 +14,7 @@
 #include "base/file_system.h"
 #include "server/disk/disk_options.h"
 #include "server/disk/member_disk.h"
-#include "server/restore/former_directories.h"
+#include "server/recovery/restore/former_directories.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

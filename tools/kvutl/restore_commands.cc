@@ -12,8 +12,8 @@
 #include "progress.h"
 #include "server/config/kubeadm.h"
 #include "server/recovery/ancestry.h"
-#include "server/recovery/point_in_time.h"
-#include "server/recovery/restore.h"
+#include "server/recovery/replay/point_in_time.h"
+#include "server/recovery/restore/restore.h"
 
 namespace kvd::utl {
 namespace {

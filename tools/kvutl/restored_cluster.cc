@@ -15,7 +15,7 @@
 #include "server/membership/initial_members.h"
 #include "server/membership/peers_file.h"
 #include "server/recovery/failover_record.h"
-#include "server/recovery/restore.h"
+#include "server/recovery/restore/restore.h"
 
 namespace kvd::utl {
 namespace {

@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "server/config/cluster_file.h"
 #include "server/config/config.h"
-#include "server/restore/restored_member.h"
+#include "server/recovery/restore/restored_member.h"
 
 namespace kvd::utl {
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/offline_machine.h"
+#include "server/recovery/offline_machine.h"
 #include "storage/salvage.h"
 
 namespace kvd::utl {

@@ -7,8 +7,8 @@
 #include "command.h"
 #include "new_member.h"
 #include "server/membership/member_files.h"
-#include "server/recovery/stopped_member.h"
-#include "server/restore/file_owner.h"
+#include "server/recovery/failover/stopped_member.h"
+#include "server/recovery/restore/file_owner.h"
 
 namespace kvd::utl {
 namespace {

@@ -12,8 +12,6 @@ kvd_part(server archive
     epochs.cc
     mark_queue.cc
     recorded_hashes.cc
-    recovery_plan.cc
-    restored_revision.cc
     retention.cc
     scrubber.cc
     sealed_target.cc

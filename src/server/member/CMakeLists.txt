@@ -1,8 +1,6 @@
 kvd_part(server member
   SOURCES
-    awaited_voters.cc
     backup_writer.cc
-    certificate_faults.cc
     certificate_watch.cc
     cgroup.cc
     client_dismissal.cc
@@ -11,28 +9,19 @@ kvd_part(server member
     compaction/automatic_compaction.cc
     compaction/revision_times.cc
     compaction_facts.cc
-    config_check.cc
-    credentials.cc
     descriptors.cc
-    failover_start.cc
-    forced_alarms.cc
     figure_relay.cc
-    founding_check.cc
-    initial_check.cc
     last_reclaim.cc
     lease_ends.cc
     member_server.cc
-    member_start.cc
     member_threads.cc
     memory_shares.cc
     memory_watch.cc
     part_options.cc
-    path_checks.cc
-    reserved_ports.cc
     run_member.cc
     thread_delays.cc
   DEPS kvd_base kvd_server_config
-  PRIVATE_DEPS kvd_server_recovery kvd_server_restore kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_observability
+  PRIVATE_DEPS kvd_server_recovery kvd_server_start kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_observability
     kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_replica kvd_server_requests
     kvd_server_bootstrap kvd_server_gate kvd_server_http kvd_server_membership
     kvd_server_node absl::time)

@@ -16,7 +16,7 @@
 #include "net/tls/tls_checks.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/cluster_file.h"
-#include "server/member/certificate_faults.h"
+#include "server/start/certificate_faults.h"
 
 namespace kvd::server {
 namespace {

@@ -21,8 +21,8 @@
 #include "base/mutex.h"
 #include "net/tls/tls_context.h"
 #include "server/config/config.h"
-#include "server/member/credentials.h"
 #include "server/node/problems.h"
+#include "server/start/credentials.h"
 
 namespace kvd::server {
 

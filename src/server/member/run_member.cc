@@ -25,12 +25,12 @@
 #include "server/config/input_text.h"
 #include "server/config/kubeadm.h"
 #include "server/config/sd_notify.h"
-#include "server/member/config_check.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
 #include "server/member/part_options.h"
 #include "server/membership/peers_file.h"
+#include "server/start/config_check.h"
 
 // Protobuf 22 has replaced this header by Abseil's logging.
 #if GOOGLE_PROTOBUF_VERSION < 4022000

@@ -17,8 +17,8 @@
 #include "server/lease/lease_record.h"
 #include "server/membership/peers_file.h"
 #include "server/membership/renamed_data/renames.h"
+#include "server/recovery/restore/former_directories.h"
 #include "server/replica/succession_row.h"
-#include "server/restore/former_directories.h"
 #include "storage/image/image_reader.h"
 #include "wal/wal.h"
 

@@ -16,7 +16,7 @@
 #include "server/disk/disk_options.h"
 #include "server/membership/renamed_data/old_data.h"
 #include "server/recovery/failover_record.h"
-#include "server/replica/offline_machine.h"
+#include "server/recovery/offline_machine.h"
 
 namespace kvd::server {
 

@@ -6,12 +6,12 @@
 #include "base/mutant.h"
 #include "base/random.h"
 #include "base/strings.h"
-#include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/founding_rules.h"
 #include "server/membership/epoch.h"
 #include "server/membership/initial_members.h"
 #include "server/recovery/intersect.h"
+#include "server/recovery/replay/restored_revision.h"
 
 namespace kvd::server {
 namespace {

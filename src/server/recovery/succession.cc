@@ -4,7 +4,7 @@
 #include <span>
 #include <string>
 
-#include "server/archive/restored_revision.h"
+#include "server/recovery/replay/restored_revision.h"
 #include "server/replica/succession_row.h"
 #include "storage/store.h"
 

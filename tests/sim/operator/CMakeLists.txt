@@ -19,5 +19,5 @@ add_library(kvd_sim_operator STATIC
   tally.cc
   world.cc)
 target_link_libraries(kvd_sim_operator PUBLIC kvd_sim
-  PRIVATE kvd_warnings kvd_server_archive kvd_server_bootstrap kvd_server_member kvd_server_recovery)
+  PRIVATE kvd_warnings kvd_server_archive kvd_server_bootstrap kvd_server_member kvd_server_recovery kvd_server_start)
 kvd_compile_together(kvd_sim_operator proto)

@@ -6,12 +6,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
-#include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/member_disk.h"
-#include "server/recovery/member_state.h"
 #include "server/recovery/recovered_member.h"
-#include "server/restore/restored_member.h"
+#include "server/recovery/replay/member_state.h"
+#include "server/recovery/replay/restored_revision.h"
+#include "server/recovery/restore/restored_member.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "operator/fleet.h"
-#include "server/archive/recovery_plan.h"
-#include "server/restore/restored_member.h"
-#include "server/restore/staged_directory.h"
+#include "server/recovery/replay/recovery_plan.h"
+#include "server/recovery/restore/restored_member.h"
+#include "server/recovery/restore/staged_directory.h"
 #include "support/mem_file_system.h"
 
 namespace kvd::sim {

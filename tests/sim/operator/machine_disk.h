@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "server/restore/restored_member.h"
+#include "server/recovery/restore/restored_member.h"
 #include "storage/engine/engine.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"

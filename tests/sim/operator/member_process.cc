@@ -6,10 +6,10 @@
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
 #include "operator/start_environment.h"
-#include "server/member/failover_start.h"
-#include "server/member/founding_check.h"
-#include "server/member/member_start.h"
 #include "server/member/part_options.h"
+#include "server/recovery/failover/failover_start.h"
+#include "server/recovery/founding_check.h"
+#include "server/start/member_start.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

@@ -7,8 +7,8 @@
 #include "command.h"
 #include "server/archive/catalogue.h"
 #include "server/archive/epochs.h"
-#include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
+#include "server/recovery/replay/recovery_plan.h"
 #include "table.h"
 
 namespace kvd::ctl {

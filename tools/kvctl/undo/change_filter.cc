@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "kubernetes/keys.h"
-#include "server/recovery/point_in_time.h"
+#include "server/recovery/replay/point_in_time.h"
 
 namespace kvd::ctl::undo {
 

@@ -14,7 +14,7 @@
 #include "command.h"
 #include "output/tree.h"
 #include "progress.h"
-#include "server/recovery/point_in_time.h"
+#include "server/recovery/replay/point_in_time.h"
 #include "undo/deletion.h"
 #include "undo/dependents.h"
 #include "undo/plan.h"

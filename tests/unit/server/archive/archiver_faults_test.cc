@@ -10,7 +10,7 @@
 
 #include "archiver_fixture.h"
 #include "server/archive/files.h"
-#include "server/archive/recovery_plan.h"
+#include "server/recovery/replay/recovery_plan.h"
 
 namespace kvd::server::archive {
 namespace {

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "archiver_fixture.h"
-#include "server/archive/recovery_plan.h"
-#include "server/archive/restored_revision.h"
+#include "server/recovery/replay/recovery_plan.h"
+#include "server/recovery/replay/restored_revision.h"
 
 namespace kvd::server::archive {
 namespace {

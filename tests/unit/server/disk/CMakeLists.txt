@@ -13,9 +13,6 @@ kvd_test(server_disk_snapshot_files_test
 kvd_test(server_disk_snapshot_images_test
   SOURCES snapshot_images_test.cc
   DEPS kvd_server_disk kvd_storage)
-kvd_test(server_disk_staged_directory_test
-  SOURCES staged_directory_test.cc
-  DEPS kvd_server_restore kvd_wal)
 kvd_test(server_disk_link_test
   SOURCES link_test.cc
   DEPS kvd_server_disk)

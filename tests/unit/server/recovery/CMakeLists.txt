@@ -1,3 +1,3 @@
 kvd_test(server_recovery_test
-  SOURCES failover_record_test.cc split_brain_test.cc recovered_member_test.cc
-  DEPS kvd_server_recovery)
+  SOURCES failover_record_test.cc split_brain_test.cc recovered_member_test.cc staged_directory_test.cc
+  DEPS kvd_server_recovery kvd_wal)

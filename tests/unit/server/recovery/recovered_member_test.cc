@@ -4,9 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/membership/initial_members.h"
+#include "server/recovery/replay/restored_revision.h"
 
 namespace kvd::server {
 namespace {

@@ -4,9 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/archive/restored_revision.h"
 #include "server/membership/epoch.h"
 #include "server/recovery/recovered_member.h"
+#include "server/recovery/replay/restored_revision.h"
 
 namespace kvd::server {
 namespace {
