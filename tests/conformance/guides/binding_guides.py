@@ -1,4 +1,4 @@
-"""Runs the programs in docs/embedding-python.md, docs/recovery-library.md and docs/embedding-c.md.
+"""Runs the programs in docs/embedding-python.md, docs/embedding.md and docs/embedding-c.md.
 
 Each block is a whole program. A comment at the end of a line that prints is its output. The commands of docs/embedding-c.md
 get their paths from the build tree; library/library_install.py tests pkg-config.
@@ -44,7 +44,7 @@ def check(language, program, environment):
 def main():
     environment = registry.environment_of_tree(testing.arguments(__doc__))
     found = [*programs("docs/embedding-python.md", "python", 3),
-             *programs("docs/recovery-library.md", "python", 3), *programs("docs/embedding-c.md", "c", 3)]
+             *programs("docs/embedding.md", "python", 3), *programs("docs/embedding-c.md", "c", 3)]
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(lambda one: check(*one, environment), found))
     testing.step(f"{len(found)} programs print what their pages say")
