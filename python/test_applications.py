@@ -69,6 +69,24 @@ class ApplicationTest(unittest.TestCase):
             stores = list(pool.map(lambda name: self.store(name, name=name, cluster=urls), urls))
         self.assertEqual([store["k"] for store in stores], [b"v", b"v"])
 
+    def test_no_write_fails_while_a_store_grows_to_three_and_shrinks(self):
+        first = self.store("a", peer_url=free_url())
+
+        def grow_and_shrink():
+            joined = [self.store(name, peer_url=free_url(), join=[first.peer_url]) for name in "bc"]
+            self.assertEqual(len(first.members()), 3)
+            for member in reversed(joined):
+                member.leave()
+
+        writes = 0
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            others = pool.submit(grow_and_shrink)
+            while concurrent.futures.wait([others], timeout=0.01).not_done:
+                first["k"] = "v"
+                writes += 1
+            others.result()
+        self.assertEqual((len(first.members()), first.get("k").version), (1, writes))
+
     def test_an_unused_client_survives_a_fork(self):
         store = self.store(client_url="127.0.0.1:0")
         run("""
