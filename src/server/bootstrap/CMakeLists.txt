@@ -11,7 +11,6 @@ kvd_part(server bootstrap
     environment.cc
     founding_record.cc
     founding_rules.cc
-    identity_check.cc
     member_network.cc
     member_tls.cc
     own_urls.cc

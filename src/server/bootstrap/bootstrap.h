@@ -180,17 +180,6 @@ class DataDir {
   bool prepared_ = false;
 };
 
-// On a restart: checks that the data directory belongs to this member. `local_id` and `cluster_id` come from
-// the log, `members` from the database and the log. kFailedPrecondition if the settings seem to be those of another
-// member or cluster, unless --skip-start-checks names that check, and if --read-replica does not fit the member.
-absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
-                           const std::vector<Member>& members);
-
-// On a restart at other peer URLs than the cluster knows: whether the member `own` does not run at those. A clone of its
-// disk would take over its streams. Errors: kFailedPrecondition, unless --skip-start-checks names this check; kCancelled.
-absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const std::vector<Member>& members,
-                            const BootstrapEnvironment& environment);
-
 // On the first start on the data of an etcd: whether no other member is older than kOldestPeerVersion.
 // Members that do not answer do not count. Errors: kFailedPrecondition.
 absl::Status CheckVersionsOfOthers(uint64_t local_id, const std::vector<Member>& members,

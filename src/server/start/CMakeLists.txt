@@ -3,6 +3,7 @@ kvd_part(server start
     certificate_faults.cc
     config_check.cc
     credentials.cc
+    identity_check.cc
     initial_check.cc
     member_start.cc
     path_checks.cc

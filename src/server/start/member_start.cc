@@ -25,6 +25,7 @@
 #include "server/recovery/failover/forced_alarms.h"
 #include "server/recovery/founding_check.h"
 #include "server/recovery/restore/staged_directory.h"
+#include "server/start/identity_check.h"
 #include "server/start/initial_check.h"
 #include "server/start/path_checks.h"
 #include "storage/store.h"

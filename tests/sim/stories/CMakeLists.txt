@@ -1,6 +1,6 @@
 # Tries every story of recoveries up to a length, with the product's rules (world.h).
 add_executable(kvd-stories main.cc promises.cc world.cc)
-target_link_libraries(kvd-stories PRIVATE kvd_warnings kvd_server_recovery kvd_server_membership kvd_allocator)
+target_link_libraries(kvd-stories PRIVATE kvd_warnings kvd_server_recovery kvd_server_start kvd_server_membership kvd_allocator)
 kvd_compile_together(kvd-stories proto)
 
 if(KVD_SANITIZE)

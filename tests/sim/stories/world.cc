@@ -17,6 +17,7 @@
 #include "server/recovery/recovered_member.h"
 #include "server/recovery/split_brain.h"
 #include "server/replica/succession_row.h"
+#include "server/start/identity_check.h"
 
 namespace kvd::stories {
 namespace {

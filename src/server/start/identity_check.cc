@@ -1,4 +1,5 @@
-// CheckIdentity and CheckIsNoClone: whether the settings of a restart fit the data directory.
+#include "server/start/identity_check.h"
+
 #include <algorithm>
 #include <chrono>
 #include <string>
@@ -9,7 +10,6 @@
 #include "base/log.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
-#include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery_advice.h"
 #include "server/config/start_checks.h"
