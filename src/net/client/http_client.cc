@@ -251,7 +251,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
       leftover_.erase(0, *size);
       if (head->status / 100 == 1) continue;
       if (client_->routes != nullptr) {
-        absl::Status reached = client_->routes->OnResponse(*url_, route_, head->status, head->fields);
+        absl::Status reached = route_.CheckResponse(*url_, head->status, head->fields);
         if (!reached.ok()) return reached;
       }
       head_ = *std::move(head);

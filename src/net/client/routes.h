@@ -1,19 +1,15 @@
 // Chooses how a member reaches another one, or a discovery service: from which address, and through which proxy.
 //
-// The proxy variables of a machine are often meant for other traffic, and their proxy cannot reach the members.
-// So as long as no connection has reached a server, one in a few seconds tries it without the proxy. The way
-// that works first is kept.
+// The proxy variables decide, by Go's rules (proxy.h). If a proxy applies to a server and cannot reach it, the
+// connection fails.
 //
 // Thread-safety: thread-safe.
 #pragma once
 
-#include <map>
 #include <optional>
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/clock.h"
-#include "base/mutex.h"
 #include "net/client/http_client.h"
 #include "net/client/proxy.h"
 #include "net/log_limit.h"
@@ -30,6 +26,8 @@ struct Route {
   bool Forwards(const HttpUrl& server) const;
   // Changes the path and the fields of a request to `server` into what the first hop must get.
   void Address(const HttpUrl& server, std::string& path, HttpFields& fields) const;
+  // Errors: kUnavailable if a response with this status and these fields is the proxy's own, and not the server's.
+  absl::Status CheckResponse(const HttpUrl& server, int status, const HttpFields& fields) const;
 };
 
 class Routes {
@@ -38,36 +36,16 @@ class Routes {
   enum class Protocol { kHttp, kGrpc };
 
   // `source`: as in Route.
-  Routes(ProxySettings proxies, std::string source, Protocol protocol = Protocol::kHttp,
-         base::Clock& clock = base::SystemClock());
+  Routes(ProxySettings proxies, std::string source, Protocol protocol = Protocol::kHttp);
 
+  // The route has no proxy if kvd cannot use the one that applies, such as one with an https URL. That is logged.
   Route Choose(const HttpUrl& server);
-  // A connection has reached the server.
-  void OnReached(const HttpUrl& server, const Route& route);
-  // A response has arrived. Errors: kUnavailable if it is the proxy's own.
-  absl::Status OnResponse(const HttpUrl& server, const Route& route, int status, const HttpFields& fields);
-  // For a caller that cannot wait: the next connection takes the other way than the last one. False if there is
-  // no other, or if one has worked.
-  bool Alternate(const HttpUrl& server);
 
  private:
-  enum class Way { kUnknown, kProxy, kDirect };
-  // A server to which a proxy applies.
-  struct Server {
-    Way way = Way::kUnknown;
-    base::Nanos next_direct{0};
-    bool last_was_direct = false;
-  };
-
-  bool GoesDirectly(const HttpUrl& server);
-
   const ProxySettings proxies_;
   const std::string source_;
   const Protocol protocol_;
-  base::Clock& clock_;
   LogLimit unusable_log_{std::chrono::hours(1)};
-  base::Mutex mutex_;
-  std::map<std::string, Server> servers_ ABSL_GUARDED_BY(mutex_);  // by host and port
 };
 
 }  // namespace kvd::net

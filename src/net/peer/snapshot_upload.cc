@@ -144,8 +144,7 @@ void SnapshotUpload::OnAnswer(std::string_view bytes) {
     answer_.erase(0, *size);
     return answer_.empty() ? ReadAnswer() : OnAnswer({});
   }
-  if (const absl::Status reached = core_->routes->OnResponse(server_, route_, head->status, head->fields);
-      !reached.ok()) {
+  if (const absl::Status reached = route_.CheckResponse(server_, head->status, head->fields); !reached.ok()) {
     return Finish(reached);
   }
   if (head->status == 204) {

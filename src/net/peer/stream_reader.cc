@@ -118,8 +118,7 @@ void StreamReader::OnRead(std::string_view bytes) {
   if (*size == 0) return Read();
   absl::StatusOr<HttpHead> head = ParseHttpResponseHead(std::string_view(head_bytes_).substr(0, *size));
   if (!head.ok()) return Fail("dial", head.status());
-  if (const absl::Status reached = core_->routes->OnResponse(server_, route_, head->status, head->fields);
-      !reached.ok()) {
+  if (const absl::Status reached = route_.CheckResponse(server_, head->status, head->fields); !reached.ok()) {
     return Fail("dial", reached);
   }
   head_ = *std::move(head);

@@ -9,8 +9,6 @@
 #include <optional>
 #include <utility>
 
-#include "net/client/routes.h"
-
 namespace kvd::net {
 namespace asio = boost::asio;
 using boost::system::error_code;
@@ -64,13 +62,7 @@ absl::StatusOr<PeerResponse> BlockingLoop::Http(std::string_view base_url, const
                                                 HttpCallOptions options,
                                                 std::shared_ptr<const TlsContext> tls,
                                                 const std::shared_ptr<Routes>& routes) {
-  BlockingHttpClient client(*this, std::move(tls), routes);
-  absl::StatusOr<PeerResponse> first = client.Call(base_url, request, options);
-  if (routes == nullptr || request.method != "GET" || absl::IsCancelled(first.status())) return first;
-  const absl::StatusOr<HttpUrl> url = ParseHttpUrl(base_url);
-  if (!url.ok() || !routes->Alternate(*url)) return first;
-  absl::StatusOr<PeerResponse> second = client.Call(base_url, request, options);
-  return second.ok() || absl::IsCancelled(second.status()) ? std::move(second) : std::move(first);
+  return BlockingHttpClient(*this, std::move(tls), routes).Call(base_url, request, options);
 }
 
 BlockingHttpClient::BlockingHttpClient(BlockingLoop& loop, std::shared_ptr<const TlsContext> tls,

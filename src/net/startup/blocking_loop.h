@@ -29,8 +29,7 @@ class BlockingLoop {
   BlockingLoop(const BlockingLoop&) = delete;
   BlockingLoop& operator=(const BlockingLoop&) = delete;
 
-  // Like HttpClient::Call, with a new connection. A GET that fails is repeated on the other way that
-  // `routes` may have.
+  // Like HttpClient::Call, with a new connection.
   absl::StatusOr<PeerResponse> Http(std::string_view base_url, const PeerRequest& request,
                                     HttpCallOptions options, std::shared_ptr<const TlsContext> tls = nullptr,
                                     const std::shared_ptr<Routes>& routes = nullptr);

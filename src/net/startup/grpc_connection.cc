@@ -209,7 +209,6 @@ absl::Status GrpcConnection::Impl::Open(std::string_view text) {
   dial->Cancel();
   if (run.ok()) run = *dialed;
   if (!run.ok()) return absl::Status(run.code(), base::StrCat(text, ": ", run.message()));
-  if (options.routes != nullptr) options.routes->OnReached(*url, route);
   StartSession();
   return absl::OkStatus();
 }

@@ -480,18 +480,21 @@ def discovery_service_behind_a_proxy(net):
                                        environment={"HTTPS_PROXY": Proxy.login})])
 
 
-@setup("serves", etcd="no quorum")
+@setup("no quorum")
 def proxy_is_down(net):
-    return differs(net, *net.cluster(BY_ADDRESS, environment={"HTTP_PROXY": Proxy.login}))
+    return outcome(*net.cluster(BY_ADDRESS, environment={"HTTP_PROXY": Proxy.login}), within=12)
 
 
-@setup("joins", etcd="exits")
+@setup("stays out")
 def proxy_refuses_the_members(net):
     Proxy(refuses=True)
     environment = {"HTTP_PROXY": Proxy.login}
     first, = net.cluster(BY_ADDRESS, size=1, running=[1], environment=environment)
     assert outcome(first) == "serves"
-    return catches_up(join(net, first, BY_ADDRESS, environment=environment))
+    second = join(net, first, BY_ADDRESS, environment=environment)
+    await_log(second, "cannot fetch cluster info")
+    assert not net.runs_kvd or "proxy: HTTP status 403" in second.log(), second.log()
+    return "joins" if second.has("k") else "stays out"
 
 
 # A slow link.

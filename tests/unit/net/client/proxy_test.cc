@@ -94,33 +94,17 @@ TEST(Proxy, Socks_HasItsOwnDefaultPort) {
   EXPECT_EQ(found.password, "c");
 }
 
-class RoutesTest : public testing::Test, public base::Clock {
- protected:
-  base::Nanos Monotonic() const override { return now_; }
-  base::Nanos Wall() const override { return now_; }
-
-  base::Nanos now_{0};
-  const HttpUrl server_ = *ParseHttpUrl("http://s.test:2380");
-  Routes routes_{{"p.test", "", ""}, "", Routes::Protocol::kHttp, *this};
-};
-
-TEST_F(RoutesTest, ProxyThatHasWorked_IsNeverBypassed) {
-  EXPECT_TRUE(routes_.OnResponse(server_, routes_.Choose(server_), 200, {}).ok());
-  now_ += std::chrono::hours(1);
-  EXPECT_FALSE(routes_.Alternate(server_));
-  EXPECT_TRUE(routes_.Choose(server_).proxy.has_value());
-}
-
-TEST_F(RoutesTest, ProxyThatRefuses_IsBypassedOnceInAWhile_UntilThatWorks) {
-  EXPECT_TRUE(absl::IsUnavailable(routes_.OnResponse(server_, routes_.Choose(server_), 403, {})));
-  EXPECT_TRUE(routes_.OnResponse(server_, routes_.Choose(server_), 404, {}).ok());  // may be from either
-  EXPECT_TRUE(routes_.Choose(server_).proxy.has_value());
-  now_ += std::chrono::seconds(3);
-  const Route direct = routes_.Choose(server_);
-  EXPECT_FALSE(direct.proxy.has_value());
-  EXPECT_TRUE(routes_.Choose(server_).proxy.has_value());
-  EXPECT_TRUE(routes_.OnResponse(server_, direct, 403, {}).ok());
-  EXPECT_FALSE(routes_.Choose(server_).proxy.has_value());
+TEST(Routes, ErrorOfTheProxy_IsToldFromThatOfAMember) {
+  const HttpUrl server = *ParseHttpUrl("http://s.test:2380");
+  const Route route = Routes({"p.test", "", ""}, "").Choose(server);
+  ASSERT_TRUE(route.proxy.has_value());
+  EXPECT_TRUE(route.CheckResponse(server, 200, {}).ok());
+  EXPECT_TRUE(absl::IsUnavailable(route.CheckResponse(server, 403, {})));
+  EXPECT_TRUE(route.CheckResponse(server, 404, {}).ok());  // may be from either
+  HttpFields of_member;
+  of_member.Add("X-Etcd-Cluster-ID", "1");
+  EXPECT_TRUE(route.CheckResponse(server, 403, of_member).ok());
+  EXPECT_TRUE(Route().CheckResponse(server, 403, {}).ok());
 }
 
 }  // namespace
