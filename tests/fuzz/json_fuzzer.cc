@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/log.h"
 #include "fuzz_input.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/lease/lease_record.h"
@@ -44,7 +45,7 @@ void FuzzMembers(std::string_view text) {
     Must(server::VersionReplyFromJson(server::VersionReplyToJson(*version)).ok());
   }
   if (auto id = server::MemberIdFromAttributesKey(text); id.ok()) {
-    auto again = server::MemberIdFromAttributesKey(server::MemberAttributesKey(*id));
+    auto again = server::MemberIdFromAttributesKey("/0/members/" + base::HexId(*id) + "/attributes");
     Must(again.ok() && *again == *id);
   }
   (void)server::ParseHexId(text);

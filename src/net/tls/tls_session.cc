@@ -467,10 +467,6 @@ unsigned long TlsSession::error_code() const {
   return impl_->error_code;
 }
 
-bool TlsSession::ended_silently() const {
-  return impl_->silent;
-}
-
 void TlsSession::Reject(std::string_view endpoint, std::string_view remote, const absl::Status& why) {
   AnswerPlainHttp();
   const std::string message = base::StrCat("rejected connection on ", endpoint, " endpoint");

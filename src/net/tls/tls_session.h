@@ -68,8 +68,6 @@ class TlsSession {
   // The reason after kFailed, as a text and as OpenSSL's error code (0 if the error is not from OpenSSL).
   const absl::Status& error() const;
   unsigned long error_code() const;
-  // True if the peer closed the connection during the handshake without sending an error.
-  bool ended_silently() const;
   // If the client has sent a plaintext HTTP request, answers that this port needs HTTPS.
   void AnswerPlainHttp();
   // Calls AnswerPlainHttp and logs why the connection is refused. `endpoint` is "client" or "peer", `remote`

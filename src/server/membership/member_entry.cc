@@ -170,10 +170,6 @@ absl::StatusOr<MemberAttributes> MemberAttributesFromJson(std::string_view json)
   return MemberAttributes{GetString(*value, "name"), GetStrings(*value, "clientURLs")};
 }
 
-std::string MemberAttributesKey(uint64_t id) {
-  return base::StrCat(kAttributesPrefix, base::HexId(id), kAttributesSuffix);
-}
-
 absl::StatusOr<uint64_t> MemberIdFromAttributesKey(std::string_view key) {
   const size_t around = kAttributesPrefix.size() + kAttributesSuffix.size();
   if (key.size() <= around || key.substr(0, kAttributesPrefix.size()) != kAttributesPrefix ||

@@ -68,9 +68,8 @@ struct MemberAttributes {
 };
 std::string MemberAttributesToJson(const MemberAttributes& attributes);
 absl::StatusOr<MemberAttributes> MemberAttributesFromJson(std::string_view json);
-// The key of a member's attributes in the store of etcd's v2 API, "/0/members/<hex id>/attributes", and its
-// ID from the key. Errors: kInvalidArgument for any other key.
-std::string MemberAttributesKey(uint64_t id);
+// Returns the ID in the key under which etcd's v2 API stores a member's attributes,
+// "/0/members/<hex id>/attributes". Errors: kInvalidArgument for any other key.
 absl::StatusOr<uint64_t> MemberIdFromAttributesKey(std::string_view key);
 
 // {"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}, the response to GET /version. On the peer

@@ -529,7 +529,6 @@ TEST_F(TlsSessionTest, PlaintextIsRefusedImmediately) {
   auto session = TlsSession::Accept(*server, gone.fds[0], TlsSession::Protocols::kHttp1);
   shutdown(gone.fds[1], SHUT_WR);
   EXPECT_EQ((*session)->Handshake().kind, Kind::kFailed);
-  EXPECT_TRUE((*session)->ended_silently());
 }
 
 TEST_F(TlsSessionTest, ErrorsNameTheUnusableFile) {

@@ -172,7 +172,7 @@ TEST_F(EtcdDirectoryTest, RowsThatWereNeverUpdated_AreReplacedByTheSnapFileAndTh
   etcdserverpb::Request publish;
   publish.set_id(1);
   publish.set_method("PUT");
-  publish.set_path(MemberAttributesKey(kC.id));
+  publish.set_path("/0/members/" + base::HexId(kC.id) + "/attributes");
   publish.set_val(MemberAttributesToJson({grown.name, grown.client_urls}));
   const raft::SnapshotMeta at{4, kTerm, {.voters = {kA.id, kB.id}}};
   Write(EtcdMembersFileName(at),

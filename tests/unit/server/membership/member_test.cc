@@ -90,7 +90,6 @@ TEST(MemberAttributes, HaveTheirJsonAndKey) {
   EXPECT_EQ(MemberAttributesToJson(attributes), R"({"name":"n1","clientURLs":["http://a:1"]})");
   EXPECT_EQ(*MemberAttributesFromJson(MemberAttributesToJson(attributes)), attributes);
   EXPECT_EQ(MemberAttributesToJson({}), "{}");
-  EXPECT_EQ(MemberAttributesKey(0x8e9e05c52164694d), "/0/members/8e9e05c52164694d/attributes");
   EXPECT_EQ(*MemberIdFromAttributesKey("/0/members/8e9e05c52164694d/attributes"), 0x8e9e05c52164694d);
   for (const char* key :
        {"", "/0/members//attributes", "/0/members/x/attributes", "/0/version", "/0/members/1/raft"}) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/log.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "etcdserverpb/rpc.pb.h"
@@ -220,7 +221,7 @@ TEST_F(LogEntries, OfEtcd35_PublishAMember) {
   pb::Request request;
   request.set_id(7);
   request.set_method("PUT");
-  request.set_path(MemberAttributesKey(other));
+  request.set_path("/0/members/" + base::HexId(other) + "/attributes");
   request.set_val(R"({"name":"other","clientURLs":["http://c"]})");
   request.set_dir(false);
   request.set_prevvalue("");
