@@ -426,7 +426,7 @@ Status CheckFoundsNoStore(const MemberConfig& member, bool had_data) {
   const absl::StatusOr<bool> has_log = HasLog(config);
   if (!has_log.ok() || *has_log) return FromAbsl(has_log.status());
   if (!member.must_have_data) {
-    // A member sets its data aside to join again.
+    // A member renames its data to join again.
     const absl::StatusOr<server::Config> next = server::ForRejoining(config, base::PosixFileSystem());
     if (!next.ok() || next->initial_cluster_state == server::ClusterState::kAuto)
       return FromAbsl(next.status());

@@ -39,7 +39,7 @@ ProposeResult Impl::ProposeChange(EntryType type, std::string data) {
   return ForwardProposals(std::move(entries));
 }
 
-// The leader may run etcd or kvd 0.6 by the time that the message arrives. Both drop a proposal with an earlier `term`,
+// The leader may run etcd by the time that the message arrives. etcd drops a proposal with an earlier `term`,
 // but would pass one on that names its term in another field (docs/decisions/0055-a-proposal-is-good-for-one-term.md).
 ProposeResult Impl::ForwardProposals(std::vector<Entry> entries, Term bound_to) {
   if (leader_ == kNoNode) return Dropped(ProposeResult::kNoLeader);

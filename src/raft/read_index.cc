@@ -34,7 +34,7 @@ bool Impl::ReadIndex(std::string token) {
   if (leader_ == kNoNode) return false;
   std::vector<Entry> entries(1);
   entries[0].data = base::SharedBytes(std::move(token));
-  // Not in `term`: a follower of etcd would panic when it forwards that, and kvd 0.5 would refuse it.
+  // Not in `term`: a follower of etcd would panic when it forwards that.
   Send({.type = MessageType::kReadIndex, .to = leader_, .log_term = term_, .entries = std::move(entries)});
   return true;
 }

@@ -111,12 +111,12 @@ struct Message {
   //   their responses, rejected    commit, log_term: the last entry that the voter knows to be committed
   //   MsgHeartbeat                 reject_hint: 1 unless a member is known to lack a Config::patience_ticks
   //   MsgHeartbeatResp             reject_hint: 1 if the sender has one
-  //   MsgReadIndex                 log_term: the term of the sender; 0 from etcd and kvd 0.5
+  //   MsgReadIndex                 log_term: the term of the sender; 0 from etcd
   Term log_term = 0;
   Index index = 0;
   Index commit = 0;
   Index reject_hint = 0;
-  // MsgApp, MsgHeartbeat: the sender, which thereby says that it takes bound proposals. Not from etcd and kvd 0.6
+  // MsgApp, MsgHeartbeat: the sender, which thereby says that it takes bound proposals. Not from etcd
   NodeId vote = kNoNode;
   std::vector<Entry> entries = {};
   std::shared_ptr<const Snapshot> snapshot = {};  // MsgSnap; the driver adds its `data`

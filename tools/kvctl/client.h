@@ -55,7 +55,7 @@ class Client {
   // One attempt at one endpoint, which need not be among endpoints(). `flag`: as in embed::Request.
   Status CallEndpoint(const std::string& endpoint, const Message& request, Message* response,
                       std::optional<absl::Duration> timeout = std::nullopt, const char* flag = nullptr);
-  // Asks one endpoint for its status and its history (members/member_epoch.h) within --dial-timeout. Fails at once
+  // Asks one endpoint for its status and its epoch (members/member_epoch.h) within --dial-timeout. Fails at once
   // with kUnavailable if nothing listens there. Lowers `*presence`, which begins as kResponse, if it can tell.
   Status Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response,
                Presence* presence = nullptr);

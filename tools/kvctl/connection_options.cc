@@ -54,7 +54,8 @@ absl::StatusOr<channel::Options> ConnectionOptions(const GlobalOptions& options)
   credentials.tls = DemandsTls(options);
   credentials.skip_verify = options.insecure_skip_tls_verify;
   if (!options.insecure_discovery) credentials.other_name = options.discovery_srv;
-  // etcdctl 3.7 uses TLS at a socket too, and kvctl 0.2 did not.
+  // With certificates, etcdctl uses TLS at a Unix socket too. kvctl also reaches a socket without TLS, such
+  // as that of a shared store.
   connection.plain_too = channel::PlainToo::kAtSockets;
   return connection;
 }

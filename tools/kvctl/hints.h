@@ -13,7 +13,7 @@
 
 namespace kvd::ctl {
 
-// Refuses a variable of etcd 2 whose successor is not set. Only warns of ETCDCTL_API=2, which guides put before the
+// Refuses a variable of etcd 2 whose replacement is not set. Only warns of ETCDCTL_API=2, which guides put before the
 // commands of etcd 2.
 Exit CheckOldVariables(const Environment& env, const FlagSet& flags, std::ostream& err);
 

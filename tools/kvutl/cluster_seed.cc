@@ -20,7 +20,7 @@ namespace {
 
 constexpr base::Nanos kSeedTimeout = std::chrono::seconds(1);
 constexpr base::Nanos kSeedPause = std::chrono::milliseconds(500);
-// A founder stops announcing that it waits when it hears of a member that is not listed, which takes a moment.
+// An initial member stops announcing that it waits when it hears of a member that is not listed, which takes a moment.
 constexpr int kSeedRounds = 5;
 
 bool NothingToRestore(std::string_view reason) {

@@ -1,5 +1,5 @@
 // --seed-cluster: a restore that runs before every start of every member, as an init container does. The members
-// start with --initial-cluster-state=auto. Only the first one is restored, as a successor (decision 48), and the others
+// start with --initial-cluster-state=auto. Only the first one is restored, as the recovered member (decision 48), and the others
 // join it. So no two members can be restored differently, and none gets an ID under which it has run before.
 //
 // Thread-safety: functions of their arguments. They block on the disk and the network.

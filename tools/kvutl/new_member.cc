@@ -23,7 +23,7 @@
 namespace kvd::utl {
 namespace {
 
-// An earlier recovery, which may have been killed, has set the data aside. Its own data name no member before their start.
+// An earlier recovery, which may have been killed, has renamed the data. Its own data name no member before their start.
 std::optional<server::Member> OwnerOfOldData(const std::string& data_dir) {
   base::FileSystem& fs = base::PosixFileSystem();
   for (const server::OldData::Place& place :
@@ -114,7 +114,7 @@ void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
                "The refusal names the value");
 }
 
-// The defaults of etcdutl would give the successor an address at which nobody finds it.
+// The defaults of etcdutl would give the recovered member an address at which nobody finds it.
 Exit NewMemberFlags::TakeDefaultsOfOldData() {
   std::optional<server::Member> own = OwnerOfOldData(data_dir_);
   if (!own && !(flags_->Changed("name") && flags_->Changed("initial-advertise-peer-urls"))) {

@@ -28,7 +28,7 @@ class NewMemberFlags {
 
   // Without the voters. Errors: kInvalidArgument for a wrong URL.
   absl::StatusOr<server::RestoreRequest> Request() const;
-  // Sets the voters of a restore on each machine, and leaves them out for a successor. Errors: as IdentityOf.
+  // Sets the voters of a restore on each machine, and leaves them out for a recovered member. Errors: as IdentityOf.
   absl::Status ChooseVoters(const RestoreSource& source, server::RestoreRequest& request) const;
   // Whether there is something to restore. Always, except with --seed-cluster, which may wait (cluster_seed.h).
   absl::StatusOr<bool> AwaitTurn() const;

@@ -136,7 +136,7 @@ absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& clust
       (file->settings.contains("initial-cluster") &&
        std::ranges::count(config.listed_peers, server::Join(config.advertise_peer_urls)) > 0);
   if (local.empty() && file_lists_it) local = file->members;
-  // Founders that give another ID were written by the operator after the founding, and so name today's machines.
+  // Initial members that give another ID were written by the operator after the founding, and so name today's machines.
   const bool file_names_them = old.voters.empty() && known != 0 && known != in_file;
   const absl::StatusOr<Addresses> voters = !cluster.given.empty() ? cluster.given
                                            : file_names_them      ? local

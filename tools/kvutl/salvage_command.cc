@@ -205,7 +205,7 @@ class SalvageCommand final : public Command {
           "run " +
           recover_command_);
     }
-    members_[0].client_urls.clear();  // they would say that it has run in its new history
+    members_[0].client_urls.clear();  // they would say that it has run in its new epoch
     server::RestoreRequest request{
         .member = server::DefaultConfig(),
         .voters = server::RestoredIdentity{own.member_id, own.cluster_id, members_},

@@ -1,4 +1,4 @@
-// take-back: a member that has given way to another side becomes the cluster again, with its own data.
+// take-back: a member that has shut down in a split brain becomes the cluster again, with its own data.
 #include <memory>
 #include <string>
 #include <vector>

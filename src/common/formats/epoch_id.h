@@ -1,4 +1,4 @@
-// The ID of a history, which members tell each other and their clients.
+// The ID of a cluster epoch (server/membership/epoch.h). Members send it to each other and to `kvctl`.
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -7,10 +7,11 @@
 
 namespace kvd {
 
-// A history's ID has a generation in its upper half. The generation is 1 after a founding, and rises with each
-// restore and each --force-new-cluster. The lower half has the bit kNamedLate and 31 random bits. 0 is no ID.
+// The upper half of an epoch's ID is its generation. A new cluster has generation 1, and each restore and
+// each --force-new-cluster raises it. The lower half has the bit kNamedLate and 31 random bits. 0 means no
+// ID.
 //
-// kNamedLate: members served before the history had its ID, because they were of etcd or of an earlier kvd.
+// kNamedLate is set if the cluster served clients before its epoch had an ID, for example while it ran etcd.
 inline constexpr uint64_t kNamedLate = uint64_t{1} << 31;
 inline constexpr uint32_t kLastGeneration = 0xffffff;
 constexpr uint64_t MakeEpochId(uint32_t generation, bool named_late, uint64_t random) {

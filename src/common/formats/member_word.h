@@ -14,7 +14,8 @@
 
 namespace kvd {
 
-// The name as one word of a shell. The ID if the name would be read as a flag, or might not survive a copy from a terminal.
+// Returns the name, quoted for a shell. Returns the ID instead if the name would be read as a flag, or has
+// characters that might get lost when the operator copies the command from a terminal.
 inline std::string MemberWord(std::string_view name, uint64_t id) {
   const bool is_usable =
       !name.empty() && !name.starts_with('-') && std::ranges::all_of(name, absl::ascii_isprint);

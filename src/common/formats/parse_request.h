@@ -1,9 +1,8 @@
-// Parses requests from the log. Protobuf refuses some of them because of fields that it does not know; these are
-// parsed too.
+// Parses requests as etcd does, including those that protobuf refuses because of their unknown fields.
 //
 // Members of etcd write the unknown fields of a client's request to the log, and apply the entry. They accept
-// groups nested to any depth, which protobuf's parser refuses. A member that refused such an entry would have
-// other data than they.
+// groups nested to any depth, which protobuf's parser refuses. If kvd refused such an entry, its data would
+// differ from theirs.
 //
 // Thread-safety: pure functions.
 #pragma once

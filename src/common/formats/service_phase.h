@@ -1,20 +1,21 @@
-// What a member serves now (decisions 30 and 41).
+// Which calls a member serves at the moment (decisions 30 and 41), and the metadata with which a client asks
+// for an exception.
 #pragma once
 
 namespace kvd {
 
 enum class ServicePhase {
   kStarting,       // it has yet to catch up with a leader: calls wait
-  kWithoutQuorum,  // it has found no leader since its start: it serves what is about itself, and refuses the rest
-  kOutOfService,  // the same, because it is stalled, damaged, under repair, or differs from the majority
+  kWithoutQuorum,  // it has found no leader since its start, and serves only calls such as Status
+  kOutOfService,   // the same, because it is stalled, damaged, under repair, or differs from the majority
   kServing,
 };
 
-// Metadata of a call. With the first, a member that does not serve responds with the cause, and the client tries
-// another endpoint by itself. With the second, it serves a serializable read from data that may be wrong.
+// The client can try another endpoint by itself, so a member that does not serve responds with the cause.
 inline constexpr char kFailsOverKey[] = "kvd-fails-over";
+// The client accepts a serializable read from data that may be wrong.
 inline constexpr char kAsStoredKey[] = "kvd-as-stored";
-// Metadata of a login: a member that has lost its leader may give a recovery token (gate/gate.h).
+// The client that logs in accepts a recovery token from a member without a leader (server/gate/gate.h).
 inline constexpr char kRecoveryLoginKey[] = "kvd-recovery-login";
 
 }  // namespace kvd

@@ -1,6 +1,6 @@
-// How a client learns a member's history ID (server/membership/epoch.h). It sets this field to 1 in a
-// StatusRequest, and the StatusResponse then has the ID in the field of the same number, unless the member knows
-// none. etcd's messages have no such field: members of etcd skip it, and etcd's clients never get it.
+// How a client learns the ID of a member's epoch (epoch_id.h). The client sets this field to 1 in a
+// StatusRequest. The StatusResponse then has the ID in the field of the same number, if the member knows it.
+// etcd's messages have no such field, so members of etcd skip it, and etcd's clients never get it.
 #pragma once
 
 #include <cstdint>

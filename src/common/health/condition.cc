@@ -68,7 +68,8 @@ std::pair<Report::Fitness, std::string_view> FitnessOf(const OwnFacts& facts) {
   if (facts.refuses_puts) return {Report::FLAWED, "its disk is nearly full"};
   if (!facts.has_caught_up) return {Report::FLAWED, "it is starting"};
   if (facts.is_behind) return {Report::FLAWED, "it is behind the others"};
-  // Between two syncs it waits for nothing, and would look better than a leader with the same disk.
+  // Between two syncs the member waits for nothing, so it would look fitter than a leader whose disk is just
+  // as slow.
   if (facts.slow_sync > stall) return {Report::FLAWED, "its disk is slow"};
   if (facts.is_missed_as_leader) return {Report::FLAWED, "its followers cannot reach its peer URL"};
   return {Report::FIT, {}};

@@ -39,7 +39,7 @@ struct OwnFacts {
   bool wants_repair = false;
   bool is_being_repaired = false;
   std::string repair_obstacle = {};
-  bool differs = false;  // from the majority
+  bool differs = false;  // its data differ from those of the majority
   bool is_in_doubt = false;
   bool is_disputed = false;
 
@@ -62,11 +62,11 @@ struct OwnFacts {
   bool others_serve = false;
   bool others_work = false;  // most of those that serve are fit
   bool is_behind = false;    // it has missed its deadline for most of those that do not stall
-  bool writes_wait = false;  // those of its own clients
+  bool writes_wait = false;  // writes of its own clients are waiting
   bool majority_has_space = false;
   bool misses_leader = false;        // it follows the leader, but its requests to that member fail
-  bool renewals_wait = false;        // a client has tried to renew a lease since then
-  bool is_missed_as_leader = false;  // by most followers
+  bool renewals_wait = false;        // a client has sent a keep-alive since then
+  bool is_missed_as_leader = false;  // it leads, but the requests of most followers to it fail
 };
 
 struct Condition {
@@ -85,7 +85,7 @@ struct Condition {
 
   kvdpb::Report::Fitness fitness = kvdpb::Report::FIT;
   std::string_view flaw = {};  // why it should not lead; empty: it is fit
-  bool should_yield = false;   // it leads, and a fitter voter should take over
+  bool should_yield = false;   // it leads, and should step down for a fitter voter
 
   // Each of these is empty, or says why the member is not ready although it may be in service.
   std::string log_failure = {};

@@ -16,7 +16,7 @@
 namespace kvd::health {
 namespace {
 
-// A member that lacks more log entries is behind, and not only a message late.
+// A member that lacks more log entries than this is behind. A smaller gap is only the delay of a message.
 constexpr uint64_t kManyEntries = 5000;
 constexpr double kQuotaWarning = 0.8;
 
@@ -75,7 +75,7 @@ class Judgement {
                      : absl::StrCat("`kvctl member recover ", member, "`");
   }
 
-  // Such members refuse one another. Clients that reach both get different data.
+  // Members of different epochs refuse one another. A client that reaches both gets different data.
   void CheckEpochs() {
     std::map<uint64_t, std::vector<std::string>> names;
     for (const auto* members : {&facts_.members, &facts_.unlisted}) {
@@ -291,7 +291,7 @@ class Judgement {
                  absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
                               can_remove ? absl::StrCat(", or `kvctl member remove ", name, "`.") : "."));
     }
-    // A member publishes its client URLs at its first start in a history.
+    // A member publishes its client URLs at its first start in an epoch.
     const std::string silence =
         member.endpoint.empty()
             ? absl::StrCat(name, " has not started since the cluster was founded or restored.")
@@ -363,7 +363,7 @@ class Judgement {
     const size_t in_file = std::max(members_in_file_, facts_.listed_peers.size());
     const size_t awaited = is_recovered_ ? awaited_voters_.value_or(0) : 0;
     const size_t had = std::max(voters_ < 3 ? in_file : 0, awaited);
-    // One voter is all of them only if that is on record.
+    // A single voter counts as the whole cluster only if the number of former voters is on record.
     const size_t least = former_voters_ == 1 ? 1 : 2;
     report_.copies_are_back = is_recovered_ && awaited_voters_ && voters_ >= std::max(had, least) &&
                               able_voters_ == voters_ && report_.state != State::kDown;

@@ -23,7 +23,7 @@ struct MemberFacts {
   bool is_learner = false;
   std::optional<etcdserverpb::StatusResponse> status;  // nothing: it did not answer
   std::string error;                                   // why it did not
-  uint64_t epoch = 0;                                  // 0: it tells none
+  uint64_t epoch = 0;                                  // 0: it reports none
   std::string program;                                 // "kvd 0.8.0" or "etcd"; empty: unknown
   bool is_read_replica = false;                        // it is a learner too
   bool has_failed = false;                             // `error` does not show that it is down
@@ -70,7 +70,7 @@ struct ClusterFacts {
   std::vector<ClusterReport::Problem> waiting = {};
   std::vector<std::string> listed_peers = {};
   std::string alarms_error = {};  // why `alarms` may be incomplete
-  uint64_t refuser = 0;           // a member that refuses another one because of its history
+  uint64_t refuser = 0;           // a member that refuses another one because of its epoch
 };
 
 ClusterReport Judge(const ClusterFacts& facts);

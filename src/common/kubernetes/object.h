@@ -1,4 +1,5 @@
-// Reads the values that kube-apiserver stores: protobuf, JSON, CBOR, or encrypted. For kvctl and the page.
+// Reads the values that kube-apiserver stores: protobuf, JSON, CBOR, or encrypted. `kvctl` and the page show
+// objects with it, and the write limits use it to recognise the deletion of an object.
 //
 // Thread-safety: pure functions. Any bytes are accepted.
 #pragma once

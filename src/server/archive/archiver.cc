@@ -30,8 +30,8 @@ constexpr int kAfterGapTimes = 4;
 constexpr base::Nanos kLongestRepairPause = std::chrono::minutes(10);
 // Between two hashes of the store for one base. The second one is needed only if the first one was lost.
 constexpr base::Nanos kHashAgain = std::chrono::minutes(10);
-// A new history gets its ID just after the first election. A cluster with members of earlier versions may
-// have none for long.
+// A new epoch gets its ID just after the first election. A cluster with members of etcd may have none for a
+// long time.
 constexpr base::Nanos kWaitForEpoch = std::chrono::seconds(3);
 // Until its timeline has begun, nothing shows a further restore which revisions a restored cluster uses.
 constexpr base::Nanos kLookSoon = std::chrono::milliseconds(100);
@@ -193,7 +193,7 @@ void Archiver::Run() {
     next_check_ = base::Nanos(0);
     was_whole_ = false;
   }
-  // The log of a forced cluster continues that of the history before.
+  // The log of a forced cluster continues that of the epoch before.
   const uint64_t written = writing_ == nullptr ? 0 : writing_->segments->epoch();
   if (epoch != 0 && written != 0 && epoch != written) writing_.reset();
   if (term_) {
@@ -464,7 +464,7 @@ bool Archiver::IsSuperseded() {
   return end && Now() - writing_->later_end_since > Patience();
 }
 
-// The history that came first finds the other one, and tells it through a file in its timeline.
+// The epoch that came first finds the other one, and tells it through a file in its timeline.
 void Archiver::RecordRivals() {
   role_.AssertHeld();
   if (!found_) return;

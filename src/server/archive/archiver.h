@@ -17,7 +17,7 @@
 // A member writes nothing to an archive that has another key (encryption.h). A plain archive becomes encrypted once all
 // voters have a key. Files are kept for the longest retention among the voters.
 //
-// Another history with the same cluster ID may write to the target (epochs.h). Its timelines count for
+// Another epoch with the same cluster ID may write to the target (epochs.h). Its timelines count for
 // nothing here. The leader records that both are written, and warns.
 //
 // Thread-safety: Start before the executor runs other tasks of this object; Stop and the numbers on any thread.
@@ -126,7 +126,7 @@ class Archiver {
   void Write();
   // Write and Check during long work. Errors: kCancelled if the work has become useless.
   absl::Status WriteMeanwhile();
-  // The same for work that must give way to a repair.
+  // The same for work that must stop for a repair.
   absl::Status WriteWhileWhole();
   // The long work of a leader. REQUIRES: `writing_`.
   void Maintain();

@@ -40,7 +40,7 @@ struct Timeline {
   raft::Index last_known() const;
   // The highest revision that it knows, also of other timelines.
   int64_t highest_revision() const;
-  // False if either history is not known.
+  // False if either epoch is not known.
   bool IsOfOtherEpochThan(uint64_t other) const { return epoch != 0 && other != 0 && epoch != other; }
   // Treats the files with these names as missing.
   void Exclude(const std::set<std::string>& files);

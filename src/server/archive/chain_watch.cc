@@ -52,7 +52,7 @@ absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>
     return entry.chain;
   };
 
-  // Null for a timeline of another history.
+  // Null for a timeline of another epoch.
   const auto own_chain_of = [&](const TimelineName& name) -> absl::StatusOr<std::shared_ptr<const Chain>> {
     if (written && written->timeline == name) return chain_of(name);
     const auto seen = epochs_.find(name.ToString());

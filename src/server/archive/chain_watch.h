@@ -1,4 +1,4 @@
-// Finds out from the names on the target what a restore of a history's newest state would give. The files
+// Finds out from the names on the target what a restore of an epoch's newest state would give. The files
 // that lead to that state, a base and the segments after it, are the chain.
 //
 // A check lists only the last names of a timeline, which shows an emptied or exchanged target and a lost end.
@@ -40,17 +40,17 @@ class ChainWatch {
     std::set<std::string> damaged;  // files that it could not read, and perhaps not mark either
   };
   struct Found {
-    std::shared_ptr<const Chain> newest;     // the last timeline of the history; null if there is none
+    std::shared_ptr<const Chain> newest;     // the last timeline of the epoch; null if there is none
     std::shared_ptr<const Chain> own;        // that of Written
     WallTime restorable_until = 0;           // the end of the last range of any timeline; 0 if there is none
-    std::vector<TimelineName> later_others;  // timelines of other histories that were begun after `own`
+    std::vector<TimelineName> later_others;  // timelines of other epochs that were begun after `own`
     std::set<std::string> rivals;            // those that `own` records, if the target still has them
   };
 
   ChainWatch(Target& target, uint64_t cluster_id) : target_(target), cluster_id_(cluster_id) {}
 
-  // Passes over the timelines that record a history other than `history`, except for that of `written`.
-  // `history` is 0 while it is not known, as in a restored member before the first election.
+  // Passes over the timelines that record an epoch other than `epoch`, except for that of `written`.
+  // `epoch` is 0 while it is not known, as in a restored member before the first election.
   absl::StatusOr<Found> Check(const std::optional<Written>& written, uint64_t epoch);
   // The next check lists all names. Only such a check finds a new base or hash in a chain that is whole.
   void Forget() { known_.clear(); }
@@ -66,7 +66,7 @@ class ChainWatch {
   Target& target_;
   const uint64_t cluster_id_;
   std::map<std::string, Known> known_;  // by directory: the timelines that the last check has read
-  // By directory. The history of a timeline never changes, so those of others are read only once.
+  // By directory. The epoch of a timeline never changes, so those of others are read only once.
   std::map<std::string, uint64_t> epochs_;
 };
 

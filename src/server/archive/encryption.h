@@ -17,7 +17,7 @@ enum class Encryption {
   kOtherKey,
 };
 
-// The last timeline of the history decides, or else the last one of the cluster: a restored cluster has the same secrets.
+// The last timeline of the epoch decides, or else the last one of the cluster: a restored cluster has the same secrets.
 // It may even have another ID. So for a target without a key, the last timeline of any cluster counts after these.
 absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, uint64_t epoch);
 

@@ -9,7 +9,7 @@
 namespace kvd::server::archive {
 namespace {
 
-// Writers that record no history begin a timeline by their own clock, which may be behind that of the last one.
+// Writers that record no epoch begin a timeline by their own clock, which may be behind that of the last one.
 constexpr WallTime kClockDifferenceMs = 3000;
 
 bool HaveOneEpoch(const Timeline& a, const Timeline& b) {
@@ -24,7 +24,7 @@ WallTime EndOfEpoch(const Timeline& timeline, const std::vector<const Timeline*>
   return end;
 }
 
-// Whether the history of `a` was written after that of `b` had begun.
+// Whether the epoch of `a` was written after that of `b` had begun.
 bool Outlasts(const Timeline& a, const Timeline& b, const std::vector<const Timeline*>& all) {
   WallTime begun = b.name.begun;
   for (const Timeline* part : all) {
@@ -33,7 +33,7 @@ bool Outlasts(const Timeline& a, const Timeline& b, const std::vector<const Time
   return EndOfEpoch(a, all) > begun;
 }
 
-// By name, or as the later of two recoveries of one history.
+// By name, or as the later of two recoveries of one epoch.
 bool Supersedes(const Timeline& successor, const Timeline& old) {
   const WriterState& ours = successor.writer;
   const WriterState& theirs = old.writer;
@@ -44,7 +44,7 @@ bool Supersedes(const Timeline& successor, const Timeline& old) {
          std::ranges::find_first_of(ours.superseded, theirs.superseded) != ours.superseded.end();
 }
 
-// A superseded history that has outlasted its successor may be the one that clients use.
+// A superseded epoch that has outlasted the recovered one may be the one that clients use.
 bool Replaces(const Timeline& successor, const Timeline& old, const std::vector<const Timeline*>& all) {
   return Supersedes(successor, old) && EndOfEpoch(successor, all) >= EndOfEpoch(old, all);
 }

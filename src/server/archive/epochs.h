@@ -1,7 +1,7 @@
-// Tells a history that has succeeded another one from one that has run beside it.
+// Tells whether one cluster epoch in an archive has replaced another one, or has run beside it.
 //
 // A cluster ID follows from URLs and a token. So a trial restore, or a second copy of a deployment, can write
-// timelines with the ID of the real cluster to its target. Timelines of different histories that were written
+// timelines with the ID of the real cluster to its target. Timelines of different epochs that were written
 // at the same time are rivals. Only the operator knows which of them is the real one, unless a recovery
 // has superseded the other.
 //
@@ -16,29 +16,29 @@
 
 namespace kvd::server::archive {
 
-// Timelines without a recorded history are rivals if their times overlap by more than a few seconds.
+// Timelines without a recorded epoch are rivals if their times overlap by more than a few seconds.
 bool AreRivals(const Timeline& a, const Timeline& b);
 
-// The timelines of the history of `timeline`, and those of the histories that have run beside it, in the
-// order of `all`. Empty if there is no such history. REQUIRES: `all` has `timeline`.
+// The timelines of the epoch of `timeline`, and those of the epochs that have run beside it, in the
+// order of `all`. Empty if there is no such epoch. REQUIRES: `all` has `timeline`.
 std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline, const std::vector<const Timeline*>& all);
 
-// Whether old machines have begun this timeline before the successor of their history could stop them.
+// Whether old machines began this timeline before the recovered member could shut them down.
 bool BeganAfterItsSuccessor(const Timeline& timeline, const std::vector<const Timeline*>& all);
 
-// The timelines that this history has superseded, and that were still written when it had begun.
+// The timelines that this epoch has superseded, and that were still written when it had begun.
 std::vector<const Timeline*> WrittenAfterTheirSuccessor(uint64_t epoch,
                                                         const std::vector<const Timeline*>& all);
 
 // Whether the cluster of this timeline goes on from a restore of the state with this revision.
 bool WasRestoredFrom(const Timeline& timeline, int64_t revision);
 
-// A restore with other peer URLs changes the cluster ID, as that of the chart of kvd 0.5 did. Several IDs are one
-// cluster if they were never written at the same time, and a restore has raised the last one beyond the others.
-// REQUIRES: `all` is in order.
+// Whether timelines with several cluster IDs belong to one cluster. A restore with other peer URLs changes
+// the ID. The IDs belong together if they were never written at the same time, and a restore has raised the
+// revision of the last one beyond the others. REQUIRES: `all` is in order.
 bool AreOfOneCluster(const std::vector<const Timeline*>& all);
 
-// The timeline of an earlier history that has the highest revision, if that is beyond all of the history of `timeline`.
+// The timeline of an earlier epoch that has the highest revision, if that is beyond all of the epoch of `timeline`.
 // A restore raises the revision, so the cluster may have lost its data and begun empty. Null if there is none.
 // REQUIRES: `all` is in order, and has `timeline`.
 const Timeline* PredecessorWithMore(const Timeline& timeline, const std::vector<const Timeline*>& all);
@@ -46,7 +46,7 @@ const Timeline* PredecessorWithMore(const Timeline& timeline, const std::vector<
 // For the operator, in one line: "--timeline A (history …, from … to …, revisions … to …) or …".
 std::string DescribeChoices(const std::vector<const Timeline*>& choices);
 
-// The history's ID as it is shown; "unknown" for 0.
+// The epoch's ID as it is shown; "unknown" for 0.
 std::string ShownEpoch(uint64_t epoch);
 
 }  // namespace kvd::server::archive

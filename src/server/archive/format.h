@@ -7,7 +7,7 @@
 //   <target>/<timeline>/hash-<index>-<revision>-<time>
 //   <target>/<timeline>/unreadable-<name of another file>
 //   <target>/<timeline>/next-<name of another timeline>
-//   <target>/<timeline>/of-history-<history ID>
+//   <target>/<timeline>/of-history-<epoch ID>
 //   <target>/<timeline>/rival-<name of another timeline>
 //   <target>/<timeline>/revision-<revision>
 //   <target>/<timeline>/probe-<member ID>
@@ -15,7 +15,7 @@
 // A timeline is an unbroken part of the log of one cluster. Its name is <time>-<cluster ID>-<random>, with the
 // time at which it was begun. The next one begins where the log cannot be continued: after a gap, and after a
 // restore, since a restored cluster numbers its entries anew. Several clusters may share a target. So may
-// several histories of one cluster ID (epochs.h).
+// several epochs of one cluster ID (epochs.h).
 //
 // base-…  is the state after the entry `index`, in the format of a backup (`kvctl snapshot save`).
 // log-…   is a segment: the entries from `first` to `last`. Segments of different writers may overlap. Entries
@@ -25,8 +25,8 @@
 // hash-…  has one hash: the cluster's HashKV after the entry `index`.
 // unreadable-…  says that a writer found the named file damaged. Its content is the error text.
 // next-…  says that the named timeline was begun after this one. So it shows that a whole timeline is missing.
-// of-history-…  names the history that writes the timeline. It appears once the writer knows the ID.
-// rival-…  says that the named timeline is of another history, and that both were written at the same time.
+// of-history-…  names the epoch that writes the timeline. It appears once the writer knows the ID.
+// rival-…  says that the named timeline is of another epoch, and that both were written at the same time.
 // revision-…  says that another timeline has reached this revision. It outlasts that timeline.
 // probe-…  is written and at once removed by a follower, to find out whether it can write. Without a timeline, it is in a
 //         directory .probe-<member ID>.
@@ -44,7 +44,7 @@
 // and a protobuf message with one of these fields. The checksum is the CRC-32C of all messages up to here.
 //
 //   1 header  {1 version, 2 cluster ID}; the first frame. In `newest` also the fields of WriterState:
-//             {3 history, 4 restored_to, 5 absent (repeated), 6 sync_interval, 7 superseded (repeated),
+//             {3 epoch, 4 restored_to, 5 absent (repeated), 6 sync_interval, 7 superseded (repeated),
 //              8 recovered_at, 9 max_learners + 1, 10 restored_from}
 //   2 entry   raftpb.Entry
 //   3 mark    {1 index, 2 revision, 3 milliseconds since 1970, 4 since}
@@ -120,12 +120,12 @@ struct RecordedHash {
 // What the writer of `newest` records about its cluster. 0 or empty: not known.
 struct WriterState {
   uint64_t epoch = 0;
-  // The compact revision with which the history began to archive. A restore sets it to the first revision.
+  // The compact revision with which the epoch began to archive. A restore sets it to the first revision.
   int64_t restored_to = 0;
   std::vector<uint64_t> absent{};         // the IDs of the members that have never started
   WallTime sync_interval = 0;             // `newest` is replaced so often
-  std::vector<uint64_t> superseded{};     // the histories that recoveries of this cluster have ended
-  int64_t recovered_at = 0;               // the first revision, if a recovery has begun the history
+  std::vector<uint64_t> superseded{};     // the epochs that recoveries of this cluster have ended
+  int64_t recovered_at = 0;               // the first revision, if a recovery has begun the epoch
   std::optional<int64_t> max_learners{};  // it decides which additions in the log took effect
   int64_t restored_from = 0;              // the revision of the backup of the last recovery that had one
   friend bool operator==(const WriterState&, const WriterState&) = default;

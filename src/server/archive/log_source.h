@@ -51,7 +51,7 @@ class LogSource {
   virtual bool votes() const { return true; }
   // Grows when members begin or cease to have different data. An earlier base may have the wrong ones.
   virtual uint64_t differences() const { return 0; }
-  // The history, this member's compact revision at its start, and the absent members.
+  // The epoch, this member's compact revision at its start, and the absent members.
   virtual WriterState State() const = 0;
   // What this member has applied.
   virtual absl::StatusOr<Position> Applied() = 0;

@@ -24,9 +24,9 @@ bool Precedes(std::string_view file, const BaseName& kept) {
 constexpr WallTime kIntervalsUntilSilent = 3;
 constexpr WallTime kUsualSyncIntervalMs = 10'000;
 
-// Whether the history of `timeline` is another one that may still be used. That holds for a rival however long it is
-// silent: it may be the real cluster, and the writer a trial. So it does for a superseded history that has run beside the
-// writer, because a rehearsal supersedes the real cluster. A timeline without a history may be a part of any rival.
+// Whether the epoch of `timeline` is another one that may still be used. That holds for a rival however long it is
+// silent: it may be the real cluster, and the writer a trial. So it does for a superseded epoch that has run beside the
+// writer, because a rehearsal supersedes the real cluster. A timeline without an epoch may be a part of any rival.
 // `rivals`: as from ChoicesBeside.
 bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others,
                 const std::vector<const Timeline*>& rivals, WallTime now) {
@@ -42,7 +42,7 @@ bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector
   });
 }
 
-// When the next timeline began, or for a timeline of another history the next history. A restore may come long after the
+// When the next timeline began, or for a timeline of another epoch the next epoch. A restore may come long after the
 // last write, and may have to be repeated. A timeline that nothing has followed counts with its end.
 WallTime ReplacedAt(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others) {
   const Timeline* last = &timeline;

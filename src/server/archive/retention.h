@@ -1,6 +1,6 @@
 // Removes the files of a cluster that no point in time within the retention period needs. It removes nothing
 // unless the newest state of the writer's timeline can be restored, and the oldest base that stays there has
-// been read and found intact. Another timeline stays for the retention after it was replaced, and while its history
+// been read and found intact. Another timeline stays for the retention after it was replaced, and while its epoch
 // is written. That of a rival (epochs.h) is left to the operator. The highest revision of a removed timeline is recorded in
 // the writer's.
 //

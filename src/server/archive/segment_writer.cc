@@ -33,7 +33,7 @@ raft::Entry WithoutToken(raft::Entry entry) {
   return entry;
 }
 
-// `recorded`: what the history's timeline has so far.
+// `recorded`: what the epoch's timeline has so far.
 WriterState StateToRecord(const SegmentWriter::Parts& parts, const WriterState& recorded) {
   WriterState state = parts.source.State();
   if (recorded.epoch != 0) state.epoch = recorded.epoch;
@@ -42,7 +42,7 @@ WriterState StateToRecord(const SegmentWriter::Parts& parts, const WriterState& 
   return state;
 }
 
-// The name with the history is readable without the key, and a leader of an earlier version leaves it alone.
+// The epoch's ID is in the name of a file, so that it can be read without the archive's key.
 absl::Status PutNewest(const SegmentWriter::Parts& parts, const std::string& directory, const Mark& mark,
                        const WriterState& state, uint64_t recorded_epoch) {
   if (state.epoch != recorded_epoch) {
@@ -56,8 +56,8 @@ absl::Status PutNewest(const SegmentWriter::Parts& parts, const std::string& dir
 
 // The timelines that a new one follows.
 struct LastTimelines {
-  std::optional<Timeline> own;    // the last one that is not of another history
-  std::optional<Timeline> other;  // the last one of all, if it is of another history
+  std::optional<Timeline> own;    // the last one that is not of another epoch
+  std::optional<Timeline> other;  // the last one of all, if it is of another epoch
 };
 
 absl::StatusOr<LastTimelines> FindLastTimelines(const SegmentWriter::Parts& parts) {

@@ -38,7 +38,7 @@ class SegmentWriter {
     WallTime term_begun = 0;       // it did not lead in this term before
   };
 
-  // Continues the newest timeline of this history if this member's log continues it, and begins a new one
+  // Continues the newest timeline of this epoch if this member's log continues it, and begins a new one
   // otherwise. `random` is for the name of a new one.
   static absl::StatusOr<std::unique_ptr<SegmentWriter>> Open(const Parts& parts, uint64_t random);
 

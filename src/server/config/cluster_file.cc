@@ -160,7 +160,7 @@ absl::Status ClusterFile::ListInstead(const Members& today) {
   const absl::StatusOr<UrlsMap> first =
       ParseInitialCluster(settings.try_emplace("initial-cluster", InitialCluster(members)).first->second);
   if (!first.ok()) return first.status();
-  // A name is no part of an ID. So a founder that has left gives way to a member that takes its name.
+  // A name is no part of an ID. So a new member may take the name of an initial member that has left.
   UrlsMap initial_members;
   for (const auto& [name, urls] : *first) {
     const bool has_left = !today.contains(name) || today.at(name).PeerUrl() != Join(urls);

@@ -32,13 +32,13 @@ struct ClusterFile {
   // "CAs" and a short hash of their certificates. Each step of a rotation changes it.
   std::string NameOfCas() const;
   absl::Status AddMember(const std::string& name, const std::string& address);
-  // Replaces `members`. The founders stay in the setting initial-cluster, because the cluster's ID follows from them.
+  // Replaces `members`. The initial members stay in the setting initial-cluster, because the cluster's ID follows from them.
   absl::Status ListInstead(const Members& today);
   // As the value of --initial-cluster.
   static std::string InitialCluster(const Members& members);
 
   std::string token;
-  Members members;                              // the founders, unless `settings` has initial-cluster
+  Members members;                              // the initial members, unless `settings` has initial-cluster
   std::map<std::string, std::string> settings;  // defaults of flags, by their names
   net::Issuer peer_ca, client_ca;
 };

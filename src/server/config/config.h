@@ -64,7 +64,7 @@ enum class ClusterState {
 // What only libkvd sets. There are no flags for it.
 struct LibrarySettings {
   bool is_embedded = false;
-  // The member has no list of founders. It admits whoever asks on its peer port.
+  // The member has no list of initial members. It admits whoever asks on its peer port.
   bool is_open = false;
   Urls join;              // without data the member joins there, and founds no cluster
   std::string token;      // with is_open: a member and the store that it joins must have the same

@@ -1,6 +1,6 @@
 // The file <data-dir>/member/version: the program that wrote the data directory last, the format, the IDs
-// of member and cluster, and the history. It has lines of "key value"; unknown keys are skipped. Directories of
-// kvd 0.1.0 and before have no such file. kvd 0.2.0 drops the history when it starts, so a history that it may
+// of member and cluster, and the epoch. It has lines of "key value"; unknown keys are skipped. Directories of
+// kvd 0.1.0 and before have no such file. kvd 0.2.0 drops the epoch when it starts, so an epoch that it may
 // have outdated is never read.
 //
 // Thread-safety: functions of their arguments.

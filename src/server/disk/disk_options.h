@@ -33,7 +33,7 @@ struct DiskOptions {
   // committed. The log may be missing.
   bool force_new_cluster = false;
   std::vector<std::string> peer_urls;  // that force_new_cluster registers; empty: the member keeps its own
-  uint64_t seed = 0;                   // of the ID of the history that force_new_cluster begins
+  uint64_t seed = 0;                   // of the ID of the epoch that force_new_cluster begins
   bool may_drop_v2_data = false;       // otherwise data of etcd's v2 API stop a takeover
   uint64_t block_cache_bytes = 256ull << 20;
   uint64_t list_cache_bytes = 64ull << 20;

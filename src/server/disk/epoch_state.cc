@@ -53,7 +53,7 @@ uint64_t NewestEpochIn(const storage::Store& store) {
 }
 
 std::optional<EpochState> FirstEpochState(const MemberDisk::State& state, bool is_restored) {
-  // A founding and a restore by etcdutl write term 1. The first vote and the first leader come in term 2.
+  // A new cluster and a restore by etcdutl write term 1. The first vote and the first leader come in term 2.
   if (state.hard.term > 1 && !is_restored) return std::nullopt;
   const bool joins = state.log->LastIndex() == 0;
   if (joins) return EpochState{.blank = true};

@@ -1,5 +1,6 @@
-// Finds the state of a member's history (server/membership/epoch.h) from its log and its database. It does not
-// depend on the tool that made the data directory, so a restore with etcdutl also begins a history.
+// Finds the state of a member's epoch (server/membership/epoch.h) from its log and its database. The result
+// does not depend on the tool that made the data directory, so a restore with etcdutl also begins a new
+// epoch.
 //
 // Thread-safety: functions of their arguments. They only read.
 #pragma once
@@ -12,14 +13,15 @@
 
 namespace kvd::server {
 
-// The newest history that has a lease in the store; 0 if there is none.
+// The newest epoch that has a lease in the store; 0 if there is none.
 uint64_t NewestEpochIn(const storage::Store& store);
 
-// For a data directory that has no stored state. Nothing if its member has taken part in a cluster, under etcd or
-// an earlier kvd. After a restore it reads the whole store. `is_restored`: as in DataVersion.
+// Returns the state for a data directory that has none stored. Returns nothing if its member has already
+// taken part in a cluster, for example as a member of etcd. After a restore it reads the whole store.
+// `is_restored`: as in DataVersion.
 std::optional<EpochState> FirstEpochState(const MemberDisk::State& state, bool is_restored);
 
-// The history that --force-new-cluster begins. `known`: a further history whose generation it exceeds.
+// Returns the epoch that --force-new-cluster begins. Its generation also exceeds that of the epoch `known`.
 EpochState ForcedEpochState(const MemberDisk::State& state, uint64_t seed, uint64_t known = 0);
 
 }  // namespace kvd::server

@@ -159,7 +159,7 @@ absl::StatusOr<ImportedMembers> TrueMembers(const raft::ConfState& conf, std::st
     Member& member = out.members.emplace_back(*record);
     const Member* row = FindRow(rows, id);
     member.is_learner = raft::IsLearner(conf, id);
-    // The v2 store lacks the role of a read replica, and the name of a founder that has not started.
+    // The v2 store lacks the role of a read replica, and the name of an initial member that has not started.
     member.is_read_replica = member.is_learner && row != nullptr && row->is_read_replica;
     if (member.name.empty() && row != nullptr) member.name = row->name;
   }

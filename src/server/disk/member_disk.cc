@@ -141,7 +141,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   const absl::StatusOr<bool> has_log = HasLog();
   if (!has_log.ok()) return has_log.status();
   if (*has_log) return absl::AlreadyExistsError(absl::StrCat(options_.wal_dir, " already holds a log"));
-  // The history of an earlier member must not be taken for that of the new log.
+  // The epoch of an earlier member must not be taken for that of the new log.
   if (absl::Status removed = RemoveDataVersion(fs_, options_.member_dir); !removed.ok()) return removed;
   State state;
   state.member_id = member_id;
@@ -155,7 +155,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
 
   // The log comes last: a directory with a log belongs to a member. It takes the lock itself.
   lock->reset();
-  // With a log that lacks the first entries, a founder would know no members after a crash.
+  // With a log that lacks the first entries, an initial member would know no members after a crash.
   const std::vector<raft::Entry> entries = FoundingEntries(std::move(first_members));
   if (!entries.empty()) state.hard = {kBootstrapTerm, raft::kNoNode, entries.back().index};
   absl::StatusOr<std::unique_ptr<wal::Wal>> wal =
@@ -273,7 +273,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
   if (version.has_value()) state.epoch = version->epoch;
   absl::Status status = OpenDatabase(inspection, state);
   if (status.ok() && options_.force_new_cluster && forced_after_) {
-    // The new history comes first, so that a changed log never meets the members of the old one.
+    // The new epoch is stored first, so that a member with a changed log never talks to the old members.
     state.epoch = ForcedEpochState(state, options_.seed, *forced_after_);
     status = SaveVersion(state, version);
   }
@@ -440,7 +440,7 @@ absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<Dat
 }
 
 absl::Status MemberDisk::SaveEpoch(const EpochState& epoch) {
-  // An entry of the log has named the history.
+  // An entry of the log has named the epoch.
   if (const auto& barrier = databases_.log_barrier()) {
     if (absl::Status synced = barrier->Pass(); !synced.ok()) return synced;
   }

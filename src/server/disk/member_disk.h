@@ -117,8 +117,8 @@ class MemberDisk {
   absl::StatusOr<const storage::Store*> InspectStore();
   // After Inspect, with force_new_cluster: Open also appends an entry with these data.
   void AddForcedEntry(std::string data);
-  // With force_new_cluster: the generation of the new history also exceeds that of this one. Nothing: the member keeps
-  // its history.
+  // With force_new_cluster: the generation of the new epoch also exceeds that of this one. Nothing: the member keeps
+  // its epoch.
   void ForceEpochAfter(std::optional<uint64_t> epoch) { forced_after_ = epoch; }
   // Opens the directory, and repairs it where that loses nothing: a missing database is built again if the
   // log holds all entries from the first one on. If etcd has written the directory, takes over its data.
@@ -138,7 +138,7 @@ class MemberDisk {
 
   // --- While the member runs ---
 
-  // Stores the state of the history durably. One call at a time. Errors: those of the file system.
+  // Stores the state of the epoch durably. One call at a time. Errors: those of the file system.
   absl::Status SaveEpoch(const EpochState& epoch);
   // The free bytes of the volume with the database.
   absl::StatusOr<uint64_t> DatabaseFreeBytes() const;

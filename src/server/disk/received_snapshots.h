@@ -58,7 +58,7 @@ class ReceivedSnapshots {
   // REQUIRES: Receive or Recover has succeeded for this snapshot.
   absl::StatusOr<Activated> Activate(const raft::SnapshotMeta& meta);
 
-  // No store has this replaced database open any more. `keep`: it is set aside if there is disk space.
+  // No store has this replaced database open any more. `keep`: it is renamed and kept if there is disk space.
   void Release(std::string number, bool keep = false);
   // The core has not accepted the snapshot.
   void Refuse(const raft::SnapshotMeta& meta);

@@ -12,7 +12,7 @@
 namespace kvd::server {
 namespace {
 
-// Whether `member` has taken part in a cluster without the ID that all members of `history` got before they served.
+// Whether `member` has taken part in a cluster without the ID that all members of `epoch` got before they served.
 bool IsOlderThan(const Greeting& member, uint64_t epoch) {
   return member.id == 0 && member.origin == 0 && !member.blank && epoch != 0 && (epoch & kNamedLate) == 0;
 }

@@ -1,7 +1,9 @@
-// The identity of a history: one line of log entries from a founding, a restore or --force-new-cluster on. The
-// cluster ID follows from URLs and a token, so several histories can share it. Members tell each other their
-// identity in a greeting, and exchange Raft messages only within one history
-// (docs/decisions/0025-history-identity.md).
+// A cluster epoch is the life of a cluster between two recoveries. It begins when the cluster is created, is
+// restored, or starts with --force-new-cluster.
+//
+// The cluster ID follows from URLs and a token, so a restored cluster can have the same ID as the original.
+// Members therefore send each other the ID of their epoch in a greeting, and exchange Raft messages only
+// within one epoch (docs/decisions/0025-history-identity.md).
 //
 // Thread-safety: pure functions and values.
 #pragma once
@@ -29,18 +31,19 @@ constexpr int64_t LeaseOfGeneration(uint32_t generation) {
 constexpr int64_t TtlOfEpoch(uint64_t epoch) {
   return kLeastEpochTtlSeconds + static_cast<int64_t>(epoch & 0xffffffff);
 }
-// 0 if this is not the lease of a history.
+// 0 if this is not the lease of an epoch.
 constexpr uint64_t EpochOfLease(int64_t lease, int64_t granted_ttl_s) {
   if (!IsEpochLease(lease)) return 0;
   return (static_cast<uint64_t>(lease - kEpochLeases) << 32) |
          (static_cast<uint64_t>(granted_ttl_s - kLeastEpochTtlSeconds) & 0xffffffff);
 }
 
-// What a member stores about its history. The default is that of data which an earlier version has written.
+// What a member stores about its epoch. The default values stand for data that were written without this
+// record.
 struct EpochState {
   uint64_t id = 0;  // 0: not known yet
-  // Of a member that began with a founding or a restore: a hash of the data that it began with, and the generation
-  // that follows from them. 0 for all other members.
+  // An initial member and a restored member store a hash of the data that they began with, and the generation
+  // that follows from those data. Both are 0 for a member that has joined.
   uint64_t origin = 0;
   uint32_t first_generation = 0;
   // The member has not yet published itself from this data directory.
@@ -51,7 +54,7 @@ struct EpochState {
 std::string EncodeEpochState(const EpochState& state);
 std::optional<EpochState> DecodeEpochState(std::string_view text);
 
-// What a member tells one other member.
+// What a member tells another member about itself before they exchange Raft messages.
 struct Greeting {
   uint64_t id = 0;
   uint64_t origin = 0;
@@ -68,7 +71,7 @@ std::optional<Greeting> DecodeGreeting(std::string_view text);
 enum class Kinship {
   kSame,
   kUndecided,    // ask again soon
-  kOtherEpoch,   // the IDs differ, or one member's data are older than the other's history
+  kOtherEpoch,   // the IDs differ, or one member's data are older than the other's epoch
   kOtherOrigin,  // the members began with different data
   kOwnLogLost,   // this member has run before, from a data directory that it no longer has
   kPeerLogLost,

@@ -1,5 +1,6 @@
-// The members that --initial-cluster lists, for a member that runs with --initial-cluster-state=auto. If all of
-// them lose their data, they found the cluster again. So they must be a majority of it (decision 27).
+// The initial members: those that --initial-cluster lists. With --initial-cluster-state=auto, they create the
+// cluster again if all of them lose their data. They must therefore remain a majority of the cluster, or the
+// other members could go on as a second cluster (decision 27).
 //
 // Thread-safety: values and pure functions.
 #pragma once
@@ -16,12 +17,12 @@ namespace kvd::server {
 
 struct ClusterView;  // server/membership/cluster.h
 
-// On the peer port of a founder without data: see server/node/cluster/initial_member_notices.h.
+// An initial member without data learns at this path of its peer port that the cluster already exists.
 inline constexpr std::string_view kInitialMemberNoticePath = "/members/running";
-// On the peer port of a member without data: what it waits for, as text.
+// A member without data says at this path of its peer port what it is waiting for, as text.
 inline constexpr std::string_view kObstaclePath = "/members/obstacle";
 
-// The field of a request to join that has Founders::token.
+// The field of a request to join that has InitialMemberList::token.
 inline constexpr char kJoinTokenField[] = "clusterToken";
 // The login in such a request. These three are hexadecimal, because they need not be UTF-8.
 inline constexpr char kJoinUserField[] = "user";
@@ -30,20 +31,20 @@ inline constexpr char kJoinPasswordField[] = "password";
 inline constexpr char kJoinUnlistedField[] = "unlisted";
 
 struct InitialMemberList {
-  std::vector<Member> members =
-      {};  // with the IDs that they have in a new cluster; empty without the setting
+  // They have the IDs that they get in a new cluster. Empty without --initial-cluster-state=auto.
+  std::vector<Member> members = {};
 
   bool is_open = false;  // any member may join
   // If set, a member that joins with another token is refused.
   std::string token = {};
 
-  // Of the cluster that they found.
+  // The ID of the cluster that these members create.
   uint64_t cluster_id() const;
-  // Whether a founder has one of these peer URLs.
+  // Whether an initial member has one of these peer URLs.
   bool Lists(const std::vector<std::string>& peer_urls) const;
-  // The members of `view` that are neither founders nor read replicas.
+  // Counts the members of `view` that are neither initial members nor read replicas.
   size_t CountUnlisted(const ClusterView& view) const;
-  // Whether the founders are a majority beside so many other members.
+  // Whether the initial members are a majority beside so many other members.
   bool Outnumber(size_t unlisted) const { return members.size() > unlisted; }
 };
 

@@ -121,7 +121,7 @@ absl::StatusOr<std::vector<Member>> MembersFromJson(std::string_view json) {
   return members;
 }
 
-// A promotion in the log takes effect also for a read replica, because it does so on members of older versions.
+// A promotion in the log takes effect even for a read replica, because members of etcd do not know that role.
 Member AfterChange(Member member, const ConfChangeContext& change) {
   if (change.is_promote) {
     member.is_learner = false;

@@ -1,4 +1,4 @@
-// A member of a cluster, its ID, and its JSON, which is etcd's. The JSON stands in the `members` table, in
+// An entry of the member list, its ID, and its JSON, which is etcd's. The JSON is used in the `members` table, in
 // the context of a configuration change, and in the response to GET /members.
 //
 // Thread-safety: pure functions and values.
@@ -15,8 +15,8 @@
 
 namespace kvd::server {
 
-// Begins the URLs of a member without a port. Its ID needs a peer URL, and to etcd a client URL shows that it has run. The
-// API leaves them out.
+// The prefix of the URLs of an embedded member that has no port. Such a member still needs a peer URL for its
+// ID, and a client URL to show etcd that it has run. The API leaves these URLs out.
 inline constexpr std::string_view kNoUrl = "unix:///embedded/";
 
 struct Member {

@@ -112,7 +112,7 @@ std::optional<Backups::Command> Backups::DrawFromArchive(bool at_rest) {
   archive::RecoveryPlanner planner(*archive_);
   absl::StatusOr<archive::RecoveryPlan> plan = planner.Plan(command.wanted);
   if (absl::IsInvalidArgument(plan.status())) {
-    // Several histories have the point, and the operator has to name one.
+    // Several epochs have the point, and the operator has to name one.
     command.wanted.timeline = planner.AllTimelines()->back().ToString();
     plan = planner.Plan(command.wanted);
   }

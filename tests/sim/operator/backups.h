@@ -38,7 +38,7 @@ class Backups {
   Command Draw(bool for_minority, bool at_rest);
   // Replaces the disk of a machine by one with a restored member. REQUIRES: the machine has no process.
   void Restore(Command& command, Machine& machine);
-  // The same with a successor, whose first start alone looks for a quorum.
+  // The same with a recovered member, whose first start alone looks for a quorum.
   void Recover(Command command, Machine& machine);
 
  private:

@@ -242,7 +242,7 @@ bool Caretaker::KnowsMajority(const Machine& machine) {
   for (const Machine& other : fleet_.machines()) {
     const Member* const member = fleet_.Serves(other) ? view->Find(other.node()->member_id()) : nullptr;
     if (member == nullptr || member->peer_urls.front() != other.flags.url) continue;
-    // A founder with another cluster ID waits, because the old cluster may be about to make way for it.
+    // An initial member with another cluster ID waits, because the old cluster may be about to make way for it.
     if (view->version || view->cluster_id == other.node()->cluster_id()) ++known;
   }
   return known > view->members.size() / 2;

@@ -20,7 +20,7 @@ class Caretaker {
 
   // Judges the processes that have ended, and starts those that should run. Not from a task.
   void Pass();
-  // Works on the cluster for some time, and then without faults until all machines serve the wanted history.
+  // Works on the cluster for some time, and then without faults until all machines serve the wanted epoch.
   // Nobody is a suspect afterwards.
   void Settle();
   // `kvctl member remove`, repeated until it has succeeded.
@@ -34,7 +34,7 @@ class Caretaker {
   void Judge(Machine& machine, const Machine::Exit& exit);
   // Repeats `attempt` until it returns true. Ends the faults if that takes long, and fails if it still does.
   void Insist(const std::string& goal, const std::function<bool()>& attempt);
-  // A random machine that serves the wanted history and has a leader; null if there is none.
+  // A random machine that serves the wanted epoch and has a leader; null if there is none.
   Machine* Contact();
   bool Ask(Machine& contact, const Change& change);
 

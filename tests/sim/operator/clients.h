@@ -1,4 +1,4 @@
-// Clients that write and read at every member that serves, whichever history it has, and tell the ledger what
+// Clients that write and read at every member that serves, whichever epoch it has, and tell the ledger what
 // they get.
 //
 // Thread-compatible. Borrows the fleet.
@@ -25,7 +25,7 @@ class Clients {
   Request LinearizableRead(Machine& machine);
 
  private:
-  // Whether the machine serves in a history that the ledger knows.
+  // Whether the machine serves in an epoch that the ledger knows.
   bool CanAsk(const Machine& machine);
   void Show(const Machine& machine, uint64_t epoch, int64_t revision, const Writes& promised);
 

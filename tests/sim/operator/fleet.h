@@ -36,17 +36,17 @@ class Fleet {
   std::string NewUrl();
   // --initial-cluster with all machines at their present addresses.
   std::string InitialCluster() const;
-  // Gives a machine the flags of a founder of the cluster of all machines.
+  // Gives a machine the flags of an initial member of the cluster of all machines.
   void SetInitialMemberFlags(Machine& machine, const std::string& token) const;
 
-  // Allows one founding. Each directory that a founder creates from now on belongs to it.
+  // Allows one founding. Each directory that an initial member creates from now on belongs to it.
   void ChooseFounding();
-  // The choice whose history shall serve.
+  // The choice whose epoch shall serve.
   int wanted() const { return wanted_; }
   void Want(int choice) { wanted_ = choice; }
-  // Tells the ledger the histories that the members have.
+  // Tells the ledger the epochs that the members have.
   void RecordEpochs();
-  // Whether the machine serves clients in the wanted history.
+  // Whether the machine serves clients in the wanted epoch.
   bool Serves(const Machine& machine) const;
   std::string Describe() const;
 

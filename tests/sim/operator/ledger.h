@@ -35,9 +35,9 @@ std::optional<StoreState> ReadState(storage::Store& store, int64_t revision = 0)
 
 class Ledger {
  public:
-  // A decision of the operator that allows one new history.
+  // A decision of the operator that allows one new epoch.
   struct Choice {
-    Writes inherited;                  // the history must have these
+    Writes inherited;                  // the epoch must have these
     int64_t repeats_from = INT64_MAX;  // from this revision on it may repeat those of earlier choices
   };
 
@@ -45,12 +45,12 @@ class Ledger {
 
   // Returns the number of the choice.
   int Choose(const Choice& choice);
-  // A member, whose data come from `choice` (-1: it has joined), has this history ID.
+  // A member, whose data come from `choice` (-1: it has joined), has this epoch ID.
   void OnEpoch(const std::string& member, uint64_t epoch, int choice);
-  // The choice that has begun the history; -1 if it is not known yet.
+  // The choice that has begun the epoch; -1 if it is not known yet.
   int ChoiceOf(uint64_t epoch) const;
 
-  // The following functions require that the choice of `history` is known.
+  // The following functions require that the choice of `epoch` is known.
   void OnAcknowledged(uint64_t epoch, size_t write);
   // What a linearizable read that begins now must return.
   Writes Promised(uint64_t epoch) const { return epochs_.at(epoch).promised; }
@@ -78,7 +78,7 @@ class Ledger {
   World& world_;
   std::vector<Choice> choices_;
   std::map<uint64_t, Epoch> epochs_;
-  std::map<int64_t, std::vector<Sighting>> seen_;  // by revision; the first one of each history
+  std::map<int64_t, std::vector<Sighting>> seen_;  // by revision; the first one of each epoch
 };
 
 }  // namespace kvd::sim

@@ -89,7 +89,7 @@ void MemberProcess::RunStart() {
     disk_.fs().SetFaultHook(
         [this](base::MemFileSystem::Op op, const std::string&) { return OnDiskOperation(op); });
   }
-  // Only a founder can begin a history on an empty disk. For a member that joins, Start corrects the number.
+  // Only an initial member can begin an epoch on an empty disk. For a member that joins, Start corrects the number.
   if (before.empty()) disk_.choice = surroundings_.founding;
   const absl::Status started = Start();
   if (!started.ok() || end_) StopNode();

@@ -30,7 +30,7 @@ struct ProcessSurroundings {
   AddressNetwork& network;
   base::FileSystem& archive;
   server::Config common;  // the settings that all members share
-  int founding = 0;       // the choice (ledger.h) to which a directory belongs that a founder creates
+  int founding = 0;       // the choice (ledger.h) to which a directory belongs that an initial member creates
 };
 
 struct StartObstacle {

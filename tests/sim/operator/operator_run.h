@@ -4,15 +4,15 @@
 // clients read and write, processes crash and the network fails. After each step the faults end, and the
 // operator follows the advice of the members until the cluster is whole (caretaker.h). The start, the bootstrap,
 // the node, the archiver and the restores are the code of kvd and kvutl. Messages go by address, so members of
-// two histories meet.
+// different epochs can reach each other.
 //
 // The checks, by the name that a failure prints:
 //
-//   one cluster       members of one history serve the same data at one revision
-//   two histories     no Raft message or snapshot passes between two histories
+//   one cluster       members of one epoch serve the same data at one revision
+//   two histories     no Raft message or snapshot passes between two epochs
 //   revision returns  a revision that a client has seen never has other data later
-//   lost write        a linearizable read has each write that its history has acknowledged or begun with
-//   second cluster    a history begins only where the operator has chosen a founding, a restore or a forced cluster
+//   lost write        a linearizable read has each write that its epoch has acknowledged or begun with
+//   second cluster    an epoch begins only where the operator has chosen a founding, a restore or a forced cluster
 //   restore           a restore builds the data that clients saw at that revision
 //   old ID            under state `auto`, a wiped member gets a new ID
 //   stays out         with a cluster file, a removed member keeps its data, and records its removal
@@ -21,14 +21,14 @@
 //   false alarm       only a member that the step has damaged, removed or left in a minority exits
 //   no advice         such a member serves again or exits, if its data name a majority of the serving members
 //   difference        a member whose database differs stops serving within 10 seconds
-//   liveness          in the end all members serve the history that the operator wants
+//   liveness          in the end all members serve the epoch that the operator wants
 //
 // No protocol survives the following, so the operator avoids it or the checks allow it:
 //
 //   - A disk that is rolled back may hold one of only two copies of a write, or a vote that decides a term. So the
 //     operator first waits until all other members have applied a later write.
 //   - A member cannot refuse the empty disk of a member that it has never seen run. So a step begins only when
-//     each member knows that all have started. Under state `auto` a founder may be wiped as soon as all have a log.
+//     each member knows that all have started. Under state `auto` an initial member may be wiped as soon as all have a log.
 //   - A majority that is wiped under state `new` can found a new cluster, which repeats revisions. Under state
 //     `auto` it must not. The operator never wipes or rolls back all disks.
 //   - A forced cluster lacks the writes that its member had not applied, and repeats their revisions.

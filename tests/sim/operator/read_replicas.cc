@@ -44,7 +44,7 @@ void ReadReplicas::Tend(Machine& replica) {
   Machine::Care& care = replica.care;
   if (const std::optional<Machine::Exit> exit = replica.Reap()) {
     care.down_until = world_.Now() + std::chrono::milliseconds(700);
-    // A step marks the voters as suspects before it begins another history.
+    // A step marks the voters as suspects before it begins another epoch.
     const bool upheaval =
         fleet_.wanted() != choice_ || std::any_of(fleet_.machines().begin(), fleet_.machines().end(),
                                                   [](const Machine& voter) { return voter.care.suspect; });
@@ -78,7 +78,7 @@ void ReadReplicas::Disturb() {
       world_.Note(absl::StrCat(replica.name(), " loses its disk"));
       replica.Kill();
       replica.ReplaceDisk(std::make_unique<MachineDisk>());
-      // Under state `auto` it replaces its entry by itself, in whichever history it finds.
+      // Under state `auto` it replaces its entry by itself, in whichever epoch it finds.
       replica.care = {.held = !fleet_.is_auto(), .suspect = true, .to_recover = true};
       return;
     case 2:

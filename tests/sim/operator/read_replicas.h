@@ -4,8 +4,8 @@
 // lets them join again with empty disks. Clients read at them under the checks of operator_run.h, and:
 //
 //   read replica   no voter counts one of them as a voter, and none serves without its flag
-//   false alarm    a replica exits only if the operator has touched it, or has begun another history
-//   liveness       in the end all replicas serve the wanted history; an untouched one needs no help for that
+//   false alarm    a replica exits only if the operator has touched it, or has begun another epoch
+//   liveness       in the end all replicas serve the wanted epoch; an untouched one needs no help for that
 //
 // Thread-compatible. Settle and Disturb run the simulation. Borrows its arguments.
 #pragma once
@@ -45,7 +45,7 @@ class ReadReplicas {
   Clients& clients_;
   base::Random random_;
   std::deque<Machine> replicas_;
-  int choice_ = -1;  // of the history that the replicas have joined
+  int choice_ = -1;  // of the epoch that the replicas have joined
   bool settling_ = false;
   base::Nanos next_{0};
 };

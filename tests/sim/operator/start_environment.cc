@@ -25,7 +25,7 @@ constexpr char kAnnouncementPath[] = "/announcement";
 constexpr int kHttpOk = 200;
 constexpr int kHttpWaiting = 202;
 
-// The peer port of a founder without data.
+// The peer port of an initial member without data.
 class WaitingPort final : public server::Announcer {
  public:
   WaitingPort(AddressNetwork& network, size_t machine, const std::string& url, std::string cluster,

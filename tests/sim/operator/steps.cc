@@ -96,7 +96,7 @@ void Steps::EmptyDisk(Machine& machine) {
 void Steps::DisturbFounding() {
   if (!fleet_.is_auto() || fleet_.machines().size() == 1 || random_.Chance(0.5)) return;
   const Machines all = Pick(fleet_.machines().size());
-  // With a founder that has no log yet, the wipe could leave the cluster without a majority.
+  // With an initial member that has no log yet, the wipe could leave the cluster without a majority.
   const auto runs = [](const Machine* machine) { return machine->node() != nullptr; };
   if (!world_.RunUntil([&] { return std::all_of(all.begin(), all.end(), runs); }, seconds(6))) return;
   const auto victim = std::find_if(all.begin(), all.end(),
@@ -241,7 +241,7 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   if (!runs)
     return world_.verdict().Fail("liveness", "a forced cluster does not start: " + fleet_.Describe());
   world_.Count(Occurrence::kForce, survivor.name());
-  // A member that is still alone takes the flag for a forgotten one, and keeps its history.
+  // A member that is still alone takes the flag for a forgotten one, and keeps its epoch.
   if (is_repeated && fleet_.machines().size() == 1 &&
       fleet_.ledger().ChoiceOf(survivor.epoch()) == fleet_.wanted()) {
     survivor.disk().choice = before;
@@ -249,7 +249,7 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
     fleet_.Want(choice);
   }
   survivor.flags.force_new_cluster = false;
-  // The others run on in their history until the operator gets to them. A wiped one with state auto needs no help.
+  // The others run on in their epoch until the operator gets to them. A wiped one with state auto needs no help.
   for (Machine& machine : fleet_.machines()) {
     if (!machine.care.joining) machine.care = {.suspect = true, .to_recover = true};
   }
@@ -304,7 +304,7 @@ void Steps::CheckRecoveredMember(Machine& successor, uint64_t old_epoch, uint64_
   for (Machine& machine : fleet_.machines()) {
     if (machine.epoch() != old_epoch) continue;
     if (!is_unknown) world_.verdict().Fail("successor", machine.name() + " goes on in the old history");
-    // It has started while the successor was down, so the operator has to end its side.
+    // It has started while the recovered member was down, so the operator has to end its side.
     machine.care.to_recover = true;
   }
 }

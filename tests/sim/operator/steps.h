@@ -1,5 +1,5 @@
 // What the operator does to a whole cluster, on purpose or by mistake. Each step marks the members that may
-// exit because of it, and tells the fleet which history shall serve. operator_run.h lists the limits.
+// exit because of it, and tells the fleet which epoch shall serve. operator_run.h lists the limits.
 //
 // Thread-compatible. The functions run the simulation. Borrows its arguments.
 #pragma once
@@ -19,7 +19,7 @@ class Steps {
  public:
   Steps(Fleet& fleet, Caretaker& caretaker, ReadReplicas& replicas);
 
-  // Sometimes wipes a founder just after its first start. REQUIRES: no machine has started.
+  // Sometimes wipes an initial member just after its first start. REQUIRES: no machine has started.
   void DisturbFounding();
   // Sometimes saves a backup or the copy of a disk for later steps. REQUIRES: the cluster is whole.
   void Prepare();
@@ -30,7 +30,7 @@ class Steps {
   using Machines = std::vector<Machine*>;
   struct DiskCopy {
     Machine* machine = nullptr;
-    int choice = 0;  // of the history that it had
+    int choice = 0;  // of the epoch that it had
     std::unique_ptr<MachineDisk> disk;
   };
 
@@ -55,8 +55,8 @@ class Steps {
   // `kvutl recover`, perhaps on several machines at once, with old machines that boot afterwards.
   void Recover();
   void RecoverBesideQuorum();
-  // Lets the old machines run, and checks what a successor promises. `term`: of the old history.
-  // `may_be_unknown`: neither the source nor the disk of the successor need show that history.
+  // Lets the old machines run, and checks what a recovered member promises. `term`: of the old epoch.
+  // `may_be_unknown`: neither the source nor the disk of the recovered member need show that epoch.
   void CheckRecoveredMember(Machine& successor, uint64_t old_epoch, uint64_t term,
                             bool may_be_unknown = false);
   void Leave();

@@ -23,7 +23,7 @@ bool CanBeTakenBack(World world, Step defeat) {
   return world.Serves(defeat.machine) && world[defeat.machine].data.writes == loser.writes;
 }
 
-// The machines of the recoveries that were made from data of the history `number`, and of which these data know.
+// The machines of the recoveries that were made from data of the epoch `number`, and of which these data know.
 MachineSet RecoveriesFrom(const World& world, int number, const Data& data) {
   MachineSet machines = 0;
   for (int later = number + 1; later < kMostEpochs; ++later) {

@@ -171,7 +171,7 @@ kvdpb::Standing MakeStatusMessage(int machine, const Data& data, bool has_leader
     if (!Has(data.waiting, other)) own.add_member_urls(UrlOf(other));
     if (other == machine) continue;
     own.add_voter_urls(UrlOf(other));
-    // A founder has its name from the start, and an added member only once it has run.
+    // An initial member has its name from the start, and an added member only once it has run.
     own.add_voter_names(Has(data.waiting, other) && other >= kInitialMembers ? "" : UrlOf(other));
   }
   *own.mutable_succession() = *data.succession;
@@ -317,7 +317,7 @@ bool World::MustShutDown(int machine, const Notice& notice) const {
   return verdict->second;
 }
 
-// A successor begins to serve only after it has asked each address.
+// A recovered member begins to serve only after it has asked each address.
 std::vector<Step> World::Judgements(bool only_fresh) const {
   std::vector<Step> steps;
   for (uint8_t machine = 0; machine < size_; ++machine) {
@@ -399,7 +399,7 @@ bool World::CloneStarts(int machine) const {
   return server::CheckIsNoClone(SettingsOf(machine), member, MembersAt(own.data.voters), network).ok();
 }
 
-// An hour passes between two histories.
+// An hour passes between two epochs.
 int64_t World::Now() const {
   return kYear2027Ms + last_epoch_ * kHourMs;
 }
@@ -543,7 +543,7 @@ bool World::ForceCopy(int machine) {
   if (server::AwaitsFirstService(*data.record) || server::PhaseOf(*data.record) == FailoverPhase::kCancelled)
     return false;
   Record(data, event::Forced{});
-  // It forgets the side to which it has given way.
+  // It forgets the side for which it has shut down.
   data.knows = data.recorded;
   data.line |= 1U << data.number;
   data.number = AddEpoch(machine, Origin::kCopy);
@@ -570,7 +570,7 @@ void World::Move(int from, int to) {
 
 std::vector<Step> World::PossibleSteps() const {
   std::vector<Step> steps = {{Step::kHeal}, {Step::kPowerFailure}};
-  // A step begins at most one history, and the check of a way back needs one more.
+  // A step begins at most one epoch, and the check of a way back needs one more.
   if (last_epoch_ + 2 >= kMostEpochs || writes_ == kMostWrites) return steps;
   const auto is_next = [this](int machine) {
     return machine == 0 || machine == kInitialMembers || Has(touched_, machine - 1);

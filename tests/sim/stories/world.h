@@ -6,7 +6,7 @@
 // Three machines begin as a cluster with one write and a backup. Their settings are kubeadm's, so a machine without data
 // founds a cluster alone. The other machines are spare ones.
 //
-// A member keeps every standing that could have reached it since its start or the last change of its members.
+// A member keeps every status message that could have reached it since its start or the last change of its members.
 // A judgement is a step of its own: one member
 // judges one of those standings, however old, at any later point of the story.
 //
@@ -45,12 +45,12 @@ struct Data {
   const server::FailoverRecord* record = nullptr;
   uint8_t voters = 0;
   uint8_t waiting = 0;  // the voters that have never run
-  uint8_t joins = 0;    // orders the sets of voters of one history
+  uint8_t joins = 0;    // orders the sets of voters of one epoch
   // Only the checks read the rest.
   uint16_t writes = 0;  // one bit for each write of the story
   Origin origin = Origin::kFirstCluster;
-  uint8_t number = 0;     // of the history, in the order of the story
-  EpochSet knows = 0;     // the histories of which these data show a trace
+  uint8_t number = 0;     // of the epoch, in the order of the story
+  EpochSet knows = 0;     // the epochs of which these data show a trace
   EpochSet recorded = 0;  // those of them that the last recovery or restore has known or begun
   EpochSet line = 0;      // those from which they descend
   EpochSet ancestry = 0;  // those whose claims they may pass on
@@ -70,7 +70,7 @@ struct Data {
   }
 };
 
-// A standing that has reached a member. Notices are shared, as the records are.
+// A status message that has reached a member. Notices are shared, as the records are.
 struct Notice {
   const kvdpb::Standing* standing = nullptr;
   Data data;  // of its sender
@@ -96,11 +96,11 @@ struct Machine {
   }
 };
 
-// What really has happened to a history.
+// What really has happened to an epoch.
 struct Epoch {
   Origin origin = Origin::kFirstCluster;
   uint8_t made_on = 0;
-  EpochSet knew = 0;           // the histories of which its first data showed a trace
+  EpochSet knew = 0;           // the epochs of which its first data showed a trace
   EpochSet has_shut_down = 0;  // to these, with at least one member
 
   template <typename Hash>
@@ -117,7 +117,7 @@ struct Step {
     kAdd,     // `member add` of the spare machine `other`, which keeps what it has
     kStop,
     kBoot,
-    kBootSide,  // all machines with the history of this one
+    kBootSide,  // all machines with the epoch of this one
     kCut,       // also undoes that
     kPause,     // likewise
     kWipe,
@@ -173,7 +173,7 @@ class World {
   int size() const { return size_; }
   const Machine& operator[](int machine) const { return machines_[machine]; }
   const Epoch& epoch(int number) const { return epochs_[number]; }
-  // Whether a majority has gone back in its own history, and has used a revision again. No member can notice that.
+  // Whether a majority has gone back in its own epoch, and has used a revision again. No member can notice that.
   bool has_forked() const { return has_forked_; }
   bool Serves(int machine) const;
   bool Responds(int caller, int called) const;
@@ -183,7 +183,7 @@ class World {
   const kvdpb::Standing& StatusMessageOf(int machine) const;
   // The machines whose sides keep this one from an ordinary start.
   MachineSet BarredBy(int machine) const;
-  // Whether this machine reaches a member of its own history that has a leader.
+  // Whether this machine reaches a member of its own epoch that has a leader.
   bool FindsOwnLeader(int machine) const;
   // Whether the checks of a start let this clone run.
   bool CloneStarts(int machine) const;

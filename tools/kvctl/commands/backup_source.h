@@ -20,7 +20,7 @@ struct BackupSource {
 
 // The first endpoint that confirms a quorum within `limit`, or else the one that has applied most. Of several
 // endpoints, those with the alarm CORRUPT are left out. Errors: none can be used; they belong to different
-// clusters or histories; the login fails.
+// clusters or epochs; the login fails.
 absl::StatusOr<BackupSource> ChooseBackupSource(Client& client, const GlobalOptions& options,
                                                 absl::Duration limit);
 

@@ -28,7 +28,7 @@ std::vector<std::string> NamesIn(const std::string& directory) {
   return base::PosixFileSystem().List(directory).value_or(std::vector<std::string>());
 }
 
-// Also what a restore, a removal or a repair has left counts.
+// The files that a restore, a removal or a repair has left count too.
 bool IsFileOfMember(const std::string& name) {
   return name == "member" || name.starts_with("member.");
 }

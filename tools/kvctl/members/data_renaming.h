@@ -1,4 +1,4 @@
-// Moves the data of a stopped member aside, so that it can start without them.
+// Renames the data of a stopped member, so that the member can start without them.
 //
 // Thread-safety: functions of their arguments. They block on the file system.
 #pragma once

@@ -1,4 +1,4 @@
-// Asks a member for its history ID, within etcd's Status call (common/formats/status_epoch.h).
+// Asks a member for the ID of its epoch, within etcd's Status call (common/formats/status_epoch.h).
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -10,7 +10,7 @@
 namespace kvd::ctl {
 
 etcdserverpb::StatusRequest StatusRequestWithEpoch();
-// 0 for a member of etcd or of an earlier kvd, and for one that does not know its history yet.
+// Returns 0 for a member of etcd, and for a member that does not know its epoch yet.
 uint64_t EpochIn(const etcdserverpb::StatusResponse& response);
 
 }  // namespace kvd::ctl

@@ -119,7 +119,7 @@ class Walk {
   }
 
  private:
-  // etcd and kvd 0.7 do not tell it, and have a default of 1.
+  // Members of etcd do not report it, and have a default of 1.
   size_t MaxLearners() {
     for (const std::string& endpoint : session_.client().endpoints()) {
       const kvdpb::ProblemsResponse all = AskProblems(session_.client(), endpoint);
@@ -348,7 +348,7 @@ class RecoverCommand final : public Command {
 
  private:
   // The cluster learns the name of a member only at its start. So a repetition finds the member in the data that the first
-  // run has moved aside. A member that was removed on purpose has none. Changes nothing if there is no such trace.
+  // run has renamed. A member that was removed on purpose has none. Changes nothing if there is no such trace.
   void FindEarlierRun(const MemberListResponse& list, std::string* name, std::vector<std::string>* urls) {
     if (HasMemberData(data_dir_) && !IsInUse(data_dir_, wal_dir_)) return;
     std::vector<server::Member> owners = OwnersOfRenamedData(data_dir_, list.header().cluster_id());

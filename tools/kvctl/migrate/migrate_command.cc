@@ -585,7 +585,7 @@ class Migration {
     return Success();
   }
 
-  // Members of kvd agree on rules and on their history through leases, which a cluster of etcd alone would keep for ever.
+  // Members of kvd agree on rules and on their epoch through leases, which a cluster of etcd alone would keep for ever.
   Exit DropReservedLeases() {
     if (options_.dry_run) return Success();
     etcdserverpb::LeaseLeasesResponse leases;

@@ -176,8 +176,8 @@ absl::Status MigrateObserver::ReadAlarms(MigrateState* state) {
   return absl::OkStatus();
 }
 
-// The replaced member stops, and comes back as a learner, which refuses most calls. The leader comes first: a
-// leader of etcd that authenticates refuses a promotion that kvd 0.3 passes on.
+// The replaced member stops, and comes back as a learner, which refuses most calls. The leader comes first,
+// so that no member has to forward a promotion.
 absl::Status MigrateObserver::LeaveReplacedMember(const MigrateState& state) {
   std::vector<std::string> endpoints;
   const MigrateMember* successor = state.NewMember();

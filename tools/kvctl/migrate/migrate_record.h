@@ -12,7 +12,7 @@
 
 namespace kvd::ctl {
 
-// How the record shows that it is of another cluster or history; empty if it does not.
+// How the record shows that it is of another cluster or epoch; empty if it does not.
 std::string WhyRecordIsForeign(const MigrateState& state);
 
 // Whether the next steps take the member's name and URLs from the record alone: the cluster no longer lists the

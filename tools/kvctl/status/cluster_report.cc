@@ -58,7 +58,7 @@ const char* RoleForScripts(const MemberFacts& member) {
 }
 
 void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream& out) {
-  // Scripts compare the first line, find the table in the third, and take the history from the end of a line.
+  // Scripts compare the first line, find the table in the third, and take the epoch from the end of a line.
   out << report.summary << "\n";
   if (const std::optional<size_t> spare = report.spare_voters) {
     out << (*spare == 0 ? "It does not survive the failure of another voter."

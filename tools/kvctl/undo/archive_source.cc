@@ -1,4 +1,4 @@
-// An archive, which is replayed base by base (server/recovery). The cluster's own history continues it up to the
+// An archive, which is replayed base by base (server/recovery). The cluster's own key history continues it up to the
 // present.
 #include <algorithm>
 #include <iterator>
@@ -265,7 +265,7 @@ class ArchiveSource final : public Source {
                      ". To read it anyway, add --other-cluster and ", archive::DescribeChoices(offered)));
   }
 
-  // The revisions of different histories say nothing about each other.
+  // The revisions of different epochs say nothing about each other.
   absl::Status KeepLastHistory(std::vector<const archive::Timeline*>& chosen) const {
     const archive::Timeline& last = *chosen.back();
     const std::vector<const archive::Timeline*> choices = archive::ChoicesBeside(last, chosen);
@@ -276,7 +276,7 @@ class ArchiveSource final : public Source {
     }
     std::erase_if(
         chosen, [&](const archive::Timeline* timeline) { return timeline->IsOfOtherEpochThan(last.epoch); });
-    // Where no history is recorded, a restore shows in its revisions: they go back.
+    // Where no epoch is recorded, a restore shows in its revisions: they go back.
     for (size_t i = chosen.size() - 1; i > 0; --i) {
       const archive::Timeline& before = *chosen[i - 1];
       if (chosen[i]->bases.empty() || before.segments.empty() ||
@@ -346,9 +346,9 @@ class ArchiveSource final : public Source {
   const std::unique_ptr<archive::Target> target_;
   std::string named_timeline_;
   std::unique_ptr<archive::RecoveryPlanner> planner_;
-  std::vector<archive::Timeline> timelines_;  // ascending, of one history; not empty after List
+  std::vector<archive::Timeline> timelines_;  // ascending, of one epoch; not empty after List
   bool has_others_ = false;                   // the archive has further timelines
-  bool has_earlier_ = false;                  // some of them are of an earlier history with this cluster ID
+  bool has_earlier_ = false;                  // some of them are of an earlier epoch with this cluster ID
   bool follows_cluster_ = false;              // the running cluster continues the last timeline
   std::vector<archive::RecoveryPlan> plans_;  // the parts
   std::unique_ptr<Source> present_;           // the part behind them; may be null

@@ -84,7 +84,7 @@ class FileSource final : public Source {
     return absl::IsNotFound(read) ? absl::OkStatus() : read;
   }
 
-  // A backup has no cluster ID. Without the IDs of the histories, a common member shows the cluster.
+  // A backup has no cluster ID. Without the IDs of the epochs, a common member shows the cluster.
   absl::Status CheckOrigin(const LiveCluster& cluster) const {
     uint64_t epoch = 0;
     absl::Status read = Visit("lease", [&](std::string_view, std::string_view record) {

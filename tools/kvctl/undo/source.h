@@ -60,7 +60,7 @@ class Source {
 
 // Its only part begins at `first`, or at the compact revision if that is later. REQUIRES: context.cluster
 std::unique_ptr<Source> OpenLiveSource(const SourceContext& context, int64_t first = 1);
-// These two refuse the data of another cluster or history, unless the context allows them.
+// These two refuse the data of another cluster or epoch, unless the context allows them.
 absl::StatusOr<std::unique_ptr<Source>> OpenFileSource(const SourceContext& context, const std::string& path);
 // `timeline`: empty for all those of the cluster.
 absl::StatusOr<std::unique_ptr<Source>> OpenArchiveSource(const SourceContext& context,

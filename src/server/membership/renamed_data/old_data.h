@@ -1,6 +1,7 @@
-// The data that a restore in place sets aside. They stay on their volumes: "member" moves to DATA-DIR/before-restore-N,
-// and the files of a separate log to WAL-DIR/before-restore-N. Until the new data have their place, N is "unfinished".
-// A repeated restore continues with those directories. Nothing here removes a file.
+// Keeps the data that a restore in place replaces, by renaming them. They stay on their volumes: "member"
+// moves to DATA-DIR/before-restore-N, and the files of a separate log move to WAL-DIR/before-restore-N. N is
+// "unfinished" until the new data are in place, so that a repeated restore continues with the same
+// directories. Nothing here removes a file.
 //
 // Thread-compatible; the calls block. Ownership: borrows the file system. Errors: also those of the file system.
 #pragma once
@@ -34,7 +35,7 @@ class OldData {
   struct Place {
     std::string data_dir, wal_dir;
   };
-  // The present data, and then those that were set aside, the newest first. A place may be empty.
+  // The present data, and then the renamed ones, the newest first. A place may be empty.
   std::vector<Place> Places() const;
   // The directories with old data.
   std::vector<std::string> Kept() const;

@@ -49,8 +49,9 @@ bool HasMountPoint(base::FileSystem& fs, const std::string& directory) {
       });
 }
 
-// In one step, because a member that found an empty directory could found a cluster. The link keeps it from that, also
-// in a container that does not see `aside`. Only root can give a directory away; for others, the member's user runs this.
+// The directories are exchanged in one step, because a member that saw an empty directory could create a new
+// cluster. The link prevents that, even in a container that cannot see the renamed directory. Only root can
+// change the owner of a directory, so otherwise the member's own user must run this.
 bool ExchangeForEmpty(const std::string& directory, const struct stat& old, const std::string& aside) {
   if (mkdir(aside.c_str(), S_IRWXU) != 0) return false;
   const std::string link = base::StrCat(MemberPath(aside), file_name::kBrokenSuffix);
@@ -186,7 +187,7 @@ absl::StatusOr<MovedDirectory> RenameDataDirectory(std::string data_dir) {
 bool IsLinkToRenamedData(base::FileSystem& fs, const std::string& path) {
   if (!fs.is_real() || ReasonOfName(std::filesystem::path(path).filename().string()) != RenameReason::kBroken)
     return false;
-  // The operator may have made `member` a link, and have set that aside.
+  // The operator may have made `member` a link, and have renamed that link.
   std::error_code no_link;
   const std::filesystem::path target = std::filesystem::read_symlink(path, no_link);
   return !no_link && target.filename() == file_name::kMember && target.parent_path().parent_path() == ".." &&
@@ -201,7 +202,7 @@ void RemoveLinksToRenamedData(base::FileSystem& fs, const std::string& data_dir)
   }
 }
 
-// In one step, because a member that found no data would found an empty cluster.
+// The exchange is one step, because a member that saw no data would create an empty cluster.
 absl::Status ExchangeForSalvaged(const std::string& data_dir) {
   const std::string member = MemberPath(data_dir);
   const std::string other = MemberPath(base::JoinPath(data_dir, file_name::kBeforeSalvage));

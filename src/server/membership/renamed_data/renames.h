@@ -1,5 +1,6 @@
-// Data of a member that are set aside: their names in all releases, and the moves. They stay on their volumes, and no
-// move replaces earlier ones. old_data.h has the moves of a restore, and shell_commands.h those of an operator.
+// Renames the data that a member must no longer start from, and finds data that any release has renamed. The
+// data stay on their volumes, and never replace data that were renamed earlier. old_data.h has the renames of
+// a restore, and shell_commands.h has the commands for an operator.
 //
 //   reason    "member" becomes                                the files of a --wal-dir move to
 //   kBroken   member.broken*, or DATA-DIR.broken*/member      log.broken*, or WAL-DIR.broken*
@@ -29,10 +30,10 @@ inline constexpr std::string_view kBeforeSalvage = "before-salvage";
 
 enum class RenameReason { kBroken, kRemoved, kRestore, kSalvage };
 
-// Of a name in a data directory; nothing if it is no name of data that are set aside.
+// Why an entry of a data directory got this name. Nothing if it is not the name of renamed data.
 std::optional<RenameReason> ReasonOfName(std::string_view name);
 
-// The paths of all data that are set aside, except for kRestore. A log and its member may have different numbers.
+// The paths of all renamed data, except for kRestore. A log and its member may have different numbers.
 std::vector<std::string> RenamedMembers(base::FileSystem& fs, const std::string& data_dir);
 std::vector<std::string> RenamedMembers(base::FileSystem& fs, const std::string& data_dir,
                                         RenameReason reason);
@@ -57,9 +58,10 @@ struct MovedDirectory {
   std::string from, to;
 };
 absl::StatusOr<MovedDirectory> RenameDataDirectory(std::string data_dir);
-// Whether this path in a data directory is such a link. It has no data, and only keeps the member from creating a cluster.
+// Whether this path in a data directory is the link "member.broken". The link has no data, and only keeps the
+// member from creating a cluster.
 bool IsLinkToRenamedData(base::FileSystem& fs, const std::string& path);
-// For a member that has data again. A link that cannot be removed stays.
+// Removes those links once the member has data again. A link that cannot be removed stays.
 void RemoveLinksToRenamedData(base::FileSystem& fs, const std::string& data_dir);
 // For kSalvage on the real file system. Exchanges "member" for the one in kBeforeSalvage. The caller syncs both directories.
 absl::Status ExchangeForSalvaged(const std::string& data_dir);
@@ -67,7 +69,7 @@ absl::Status ExchangeForSalvaged(const std::string& data_dir);
 // Creates a directory for data that `model` is a part of. If root does that, the directory gets the owner of `model`.
 absl::Status CreateLike(base::FileSystem& fs, const std::string& dir, const std::string& model);
 
-// Both moves for a member that has left its cluster.
+// Renames "member" and the log of a member that has left its cluster.
 absl::Status RenameRemoved(base::FileSystem& fs, const std::string& data_dir, const std::string& wal_dir);
 // Before a start: moves the rest of the log if a crash has interrupted RenameRemoved after "member" had left.
 absl::Status FinishRenamingRemoved(base::FileSystem& fs, const std::string& data_dir,

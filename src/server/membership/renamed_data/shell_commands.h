@@ -1,4 +1,5 @@
-// Shell commands with which an operator sets data aside as renames.h does for RenameReason::kBroken. They are for messages.
+// Shell commands for error messages. With them an operator renames a member's data, as renames.h does for
+// RenameReason::kBroken.
 //
 // Thread-safety: functions of their arguments. They block, because they look at the files. `wal_dir`: empty if the log is
 // in "member".

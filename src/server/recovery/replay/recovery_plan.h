@@ -59,7 +59,7 @@ class RecoveryPlanner {
   absl::StatusOr<const Timeline*> Listed(const TimelineName& name);
   // The same for all of AllTimelines.
   absl::StatusOr<std::vector<const Timeline*>> AllListed();
-  // Later plans do without the timelines of this history, unless Wanted names one. 0: they use all.
+  // Later plans do without the timelines of this epoch, unless Wanted names one. 0: they use all.
   void PassOver(uint64_t epoch) { passed_over_ = epoch; }
 
   // Takes note of the result of reading a file. Later plans do without the file if it is unreadable.
@@ -72,7 +72,7 @@ class RecoveryPlanner {
  private:
   // `trust_writer`: also does without the files that are marked as unreadable.
   absl::StatusOr<RecoveryPlan> PlanOnce(const Wanted& wanted, bool trust_writer);
-  // Fails if the operator has to choose between this timeline and one of another history.
+  // Fails if the operator has to choose between this timeline and one of another epoch.
   absl::Status CheckNoRival(const Timeline& timeline, const Wanted& wanted);
 
   Target& target_;

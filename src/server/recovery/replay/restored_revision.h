@@ -49,7 +49,7 @@ struct AwaitingCluster {
   int64_t first_revision = 0;
   bool runs = false;  // it was seen to write the archive
 };
-// The last history with this cluster ID, if it awaits this member. To see whether it runs, the function calls
+// The last epoch with this cluster ID, if it awaits this member. To see whether it runs, the function calls
 // `pause` for up to its --backup-sync-interval and a few seconds, and at most two minutes. Errors: also those
 // of `pause`.
 absl::StatusOr<std::optional<AwaitingCluster>> FindAwaitingCluster(
