@@ -87,7 +87,7 @@ class Judgement {
       if (facts_.refuser == 0) return;
       return Add("historiesDiffer", facts_.refuser, State::kNeedsAttention,
                  "A member is refused, because it has another history or has lost its log.",
-                 "See \"Members of another history\" in docs/troubleshooting.md.");
+                 "See \"Members of another epoch\" in docs/troubleshooting.md.");
     }
     std::vector<std::string> groups;
     groups.reserve(names.size());

@@ -60,11 +60,12 @@ def add_by_etcdctl(cluster, member):
 
 def follow_the_guide(args, cluster):
     spare = cluster.spare("r1")
-    replace = [guide.mortal("kvd --name r1"), ("/var/lib/kvd", spare.data_dir), ("10.0.0.1:2379", cluster.members[0].endpoint),
+    replace = [guide.mortal("kvd --name r1"), ("/var/lib/kvd", spare.data_dir),
                ("10.0.0.4:2379", spare.endpoint), ("http://10.0.0.4:2380", spare.peer_url),
                *((f"http://10.0.0.{i + 1}:2380", member.peer_url) for i, member in enumerate(cluster.founders))]
-    environment = {**clean_environment(), "PATH": os.path.abspath(args.bin_dir) + os.pathsep + os.environ["PATH"]}
-    guide.check("read-replicas.md", environment, cluster.directory, replace, at_least=6)
+    environment = {**clean_environment(), "PATH": os.path.abspath(args.bin_dir) + os.pathsep + os.environ["PATH"],
+                   "ETCDCTL_ENDPOINTS": cluster.members[0].endpoint}
+    guide.follow(guide.Page("members.md").section("Read replicas"), environment, cluster.directory, replace, at_least=6)
 
 
 def serves_everything(cluster, replica):

@@ -1,4 +1,4 @@
-"""The commands in docs/recovery-static.md and docs/backup.md bring a cluster of three members back."""
+"""The commands in docs/recovery.md restore three members on each machine, and those in docs/backup.md save a backup."""
 import contextlib
 import os
 import shlex
@@ -45,8 +45,11 @@ def main():
         replace += [("--name m1", f"--name {first.name}")]
         environment = {**clean_environment(), "PATH": os.path.dirname(kvutl) + os.pathsep + os.environ["PATH"]}
         try:
-            guide.check("recovery-static.md", environment, cluster.directory, replace, at_least=2)
-            guide.check("backup.md", environment, cluster.directory, [("http://10.0.0.1:2379", first.client_url)], at_least=1)
+            restore = guide.Page("recovery.md").section("A restore on each machine")
+            guide.follow(restore, environment, cluster.directory, replace, at_least=2)
+            replace = [("https://10.0.0.1:2379", "…"), ("6, 2, 57 kB", "… kB")]
+            guide.follow(guide.Page("backup.md").section("Make backups"), {**environment, "KVCTL_ENDPOINTS": cluster.endpoints},
+                         cluster.directory, replace, at_least=2)
             assert cluster.etcdctl("get", "precious").stdout.split() == ["precious", "data"]
             cluster.wait_equal()
         finally:

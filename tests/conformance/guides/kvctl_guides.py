@@ -55,8 +55,9 @@ def members(environment, scratch):
         wait_until("all members are ready", lambda: all(is_ok(f"http://{host}:2379/readyz") for host in HOSTS[:3]), 60)
         # A member lists only the names that it has applied. This check is a linearizable read.
         wait_until("the first member knows the others", lambda: is_ok(f"http://{HOSTS[0]}:2379/readyz"), 60)
-        guide.check("members.md", environment, scratch, at_least=8,
-                    replace=[guide.mortal("kvd --name m4"), ("/var/lib/kvd", "m4")])
+        # The printed list of members is in the order of their IDs.
+        replace = [guide.mortal("kvd --name m4"), ("/var/lib/kvd", "m4"), (f'"m4=http://{HOSTS[3]}:2380,{cluster}"', "…")]
+        guide.follow(guide.Page("members.md").before("Read replicas"), environment, scratch, replace, at_least=6)
 
 
 def main():

@@ -1,7 +1,7 @@
 """The commands of the pages that name machines and system paths do what the pages say.
 
-short: installing.md, config-file.md, s3.md.
-long: the parts of troubleshooting.md, backup.md, recovery.md and recovery-static.md that need no cluster file.
+short: installing.md, config-file.md, and the object stores of archive.md.
+long: the parts of troubleshooting.md, backup.md and recovery.md that need no cluster file.
 The test prints the commands that it leaves to other tests.
 """
 import datetime
@@ -155,9 +155,9 @@ def start_checks(args, cluster):
     first.until(page.take("kvctl status"), says="healthy")
     first.run(page.take("kvctl usage", "kvctl defrag", "kvctl alarm disarm", "kvctl member diff"))
     first.run(page.take("kvctl compaction --physical") + " 2", says="compacted")
-    for repair in ("NAME", "m1  ", "m1 --from"):
+    for repair in ("NAME", "m1", "m1 --from"):
         first.run(page.take(f"kvctl member repair {repair}", fill={"NAME": "m3"}), says="has a new database")
-    page.names_only("kvctl member repair", "kvctl snapshot save", "kvutl salvage")
+    page.names_only("kvctl member repair", "kvctl snapshot save", "kvutl salvage", "kvutl recover")
     first.run(page.take("kvctl snapshot save FILE"), says="Snapshot saved")
     page.leave("compatibility/kvctl_tools.py", "kvctl top")
     page.leave("guides/cluster_guides.py", "kvctl --endpoints http")
@@ -180,12 +180,13 @@ def start_with_archive(args, cluster, state):
 def archive(args, cluster):
     start_with_archive(args, cluster, "new")
     page, first = guide.Page("backup.md"), cluster[0]
-    first.until(page.take_block("kvctl backup list"), says="LAST REVISION")
+    first.until(page.take("kvctl backup list"), says="LAST REVISION")
     first.run("kvctl put /what/was/lost/key data; kvctl history /what/was/lost/key --from /mnt/backup/kvd")
     now = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
     first.run(f"kvctl undo none --to-time {now} --from /mnt/backup/kvd --dry-run", code=1)  # waits until that time is archived
     first.run("kvctl del /what --prefix")
-    first.run(page.take_block("kvctl undo", {"app/": "/what", "2026-12-17T04:00Z": now}), says="created 1")
+    undo = guide.Page("undo.md", {"app/": "/what", "2026-12-17T04:00Z": now})
+    first.run(undo.take("kvctl undo --prefix app/ --from"), says="created 1")
     for job in ("30 * * * * root ", "0 * * * * root "):
         first.run(page.block(job).removeprefix(job).replace("\\%", "%").replace(" /backup/", " /mnt/backup/"),
                   ETCDCTL_ENDPOINTS=",".join(f"{machine.address}:2379" for machine in cluster))
@@ -207,18 +208,18 @@ def archive(args, cluster):
 def restore_and_move(args, cluster):
     """Members that join by themselves are restored without a cluster file, and then move onto one."""
     start_with_archive(args, cluster, "auto")
-    page, (first, *others) = guide.Page("recovery.md"), cluster
+    page, (first, *others) = guide.Page("recovery.md").section("Restore the cluster"), cluster
 
     def restore(command):
         on_all(cluster, page.take_block("systemctl stop"))
-        first.run(page.take_block("kvutl recover", {"kvutl recover": command}))
+        first.run(page.take("kvutl recover", "systemctl start", fill={"kvutl recover": command}))
         on_all(others, page.take("mv -T", "systemctl start"))
         first.until(page.take("kvctl status"), says="All copies of the data are back")
         others[-1].until("kvctl get precious", says="data")
         first.until("kvutl backup verify --from file:///mnt/backup/kvd")
 
     first.until("kvctl put precious data; kvctl history precious --from /mnt/backup/kvd")
-    restore(guide.Page("recovery-static.md").take_block("kvutl recover --data-dir"))
+    restore(guide.Page("recovery.md").take_block("kvutl recover --data-dir"))
     first.run("kvctl snapshot save backup.db")
     first.run(guide.Page("production.md").take("kvutl init m1") + f" --backup-to file:///mnt/backup/kvd -o {first.directory}/new")
     for machine in cluster:
@@ -236,22 +237,25 @@ def replacement(args, cluster):
         machine.provide(*services.tools(args))
     services.start_cluster(founders, "kvd")
     services.add_service(spare, "kvd", services.unit("kvd", "kvd"))
-    page, first = guide.Page("recovery-static.md", {"URL-OF-A-RUNNING-MEMBER": "http://10.0.0.2:2379"}), cluster[0]
+    page, first = guide.Page("recovery.md").section("Without a cluster file"), cluster[0]
     first.until("kvctl put precious data")
     first.run("systemctl stop kvd")
-    for at, block, new in ((first, "kvctl --endpoints=URL", first), (cluster[1], "kvctl member replace", spare)):
-        command = at.start(page.take_block(block))
+    for block, new in (("$ kvctl --endpoints=", first), ("$ kvctl member replace", spare)):
+        if new is spare:
+            founders[2].run("systemctl stop kvd")
+        command = first.start(page.take_block(block))
         shown = command.wait_for(lambda output: "existing" in output and shown_settings(output))
         new.write("/etc/kvd.env", services.as_variables(services.settings(new, founders, "/var/lib/kvd") | shown))
         new.run("systemctl start kvd")
         command.finish(says="has caught up and votes")
         new.until("kvctl get precious", says="data")
-    assert sorted(line.split(", ")[2] for line in spare.until("kvctl member list").splitlines()) == ["m2", "m3", "m4"]
-    testing.step("member recover and member replace do what docs/recovery-static.md says")
+    assert sorted(line.split(", ")[2] for line in spare.until("kvctl member list").splitlines()) == ["m1", "m2", "m4"]
+    testing.step("member recover and member replace do what docs/recovery.md says")
 
 
 def s3(args, cluster):
-    page = guide.Page("s3.md", {"ID=…": "ID=id", "KEY=…": "KEY=secret", "' …": "' 2> /run/journal &"})
+    page = guide.Page("archive.md", {"ID=…": "ID=id", "KEY=…": "KEY=secret", "' …": "' 2> /run/journal &"})
+    page = page.section("Object stores")
     page.leave(None, "aws s3api")
     machine = cluster[0]
     machine.provide(*services.tools(args))

@@ -1,6 +1,6 @@
 """docs/production.md and the recipes of docs/recovery.md, on machines with the package's files.
 
-recipes: the setup, a lost disk, restores, a lost quorum, a lost machine and a removed member.
+recipes: the setup, an archive as in docs/backup.md, a lost disk, restores, a lost quorum, a lost machine and a removed member.
 survivors: a failover with authentication, in which a voter and a read replica survive.
 site: a real API server, whose first site is cut off.
 retired: a rehearsal on a founder that has left does not attract a member with an empty disk.
@@ -71,6 +71,16 @@ class Site:
         assert printed == self.production.block("$ kvutl client").split("\n", 1)[1]
         expect_voters(first, 3)
 
+    def keep_archive(self):
+        """Gives the running cluster an archive."""
+        page, first = guide.Page("backup.md"), self.machines[0]
+        first.run(page.take_block("install -d"))
+        setting = page.block("settings:").splitlines()[-1]
+        for machine in self.machines[:3]:
+            machine.run(f"sed -i '/^settings:/a\\{setting}' /etc/kvd/cluster.yaml\n" + page.take_block("systemctl restart"))
+        first.until(page.take("kvctl backup list"), says="LAST REVISION")
+        first.until(page.take("kvutl backup verify"), says="can be restored")
+
     def add_replica(self):
         self.follow(self.machines[0], self.production.take_block("ssh 10.0.0.4 'echo"))
         self.machines[3].until("kvctl member list", says="read replica")
@@ -81,10 +91,12 @@ class Site:
         return at.run("echo yes | " + self.recovery.take("kvctl failover"), says="serves at revision")
 
     def restore(self, at, others, command):
-        on_all([at, *others], self.recovery.take_block("systemctl stop"))
-        at.run(self.recovery.take_block("kvutl recover", {"kvutl recover": command}), says="are dropped")
-        at.until(self.recovery.take("kvctl status") + " || test $? = 1", says="has not got its voters back")
-        on_all(others, self.recovery.take("mv -T", "systemctl start"))
+        page = self.recovery.section("Restore the cluster")
+        at.run(page.take("kvctl backup list"), says="LAST REVISION")
+        on_all([at, *others], page.take_block("systemctl stop"))
+        at.run(page.take("kvutl recover", "systemctl start", fill={"kvutl recover": command}), says="are dropped")
+        at.until(page.take("kvctl status") + " || test $? = 1", says="has not got its voters back")
+        on_all(others, page.take_block("mv -T"))
         at.until("kvctl status", says="All copies of the data are back")
         expect_voters(at, 1 + len(others))
 
@@ -117,7 +129,8 @@ def recipes(site):
     m1, m2, m3, m4 = site.machines
     for machine in site.machines:
         machine.run("echo ETCD_BACKUP_SYNC_INTERVAL=1s >> /etc/kvd/kvd.env")
-    site.found("--backup-to file:///mnt/backup/kvd")
+    site.found()
+    site.keep_archive()
     expect_output(site.production, "kvctl status", m1.until("kvctl status"))
     m1.run(f"curl -sf {AS_CLIENT} https://10.0.0.2:2379/version", says="etcdserver")
     assert "etcdserver" not in m1.run(f"curl -ks {AS_CLIENT} https://10.0.0.2:2380/version", code=None)
@@ -130,7 +143,9 @@ def recipes(site):
     lose(m2)
     m2.run(site.recovery.take_block("systemctl start"))
     expect_voters(m2, 3)
-    testing.step("a lost disk")
+    m3.run(site.recovery.section("A disk is lost").take_block("systemctl stop"))
+    expect_voters(m3, 3)
+    testing.step("a lost disk, and data that are of no use")
 
     revision = write(m1)
     m1.run("kvctl history key --from /mnt/backup/kvd")  # waits for the archive
@@ -141,10 +156,11 @@ def recipes(site):
 
     # The archive of a restored cluster begins with its first base, and has no revision before that.
     m1.until(f"kvutl backup verify --from file:///mnt/backup/kvd -w json | jq -e '.revision > {revision}'")
-    revision = write(m1)
-    m1.run("kvctl del precious")
+    now = m1.run("date -u +%FT%T.%3NZ").strip()
+    write(m1)
+    m1.run("kvctl history key --from /mnt/backup/kvd; kvctl del precious")
     m1.until("kvctl history precious --from /mnt/backup/kvd", says="delete")
-    site.restore(m2, [m1, m3], f"kvutl recover --to-revision {revision}")
+    site.restore(m2, [m1, m3], site.recovery.take("kvutl recover --to-time 2026-12-17T03", fill={"2026-12-17T03:59:00Z": now}))
     m1.run("kvctl del precious")
     site.restore(m1, [m2, m3], "cd out; " + site.recovery.take("kvutl recover backup.db"))
     m3.until("kvutl backup verify --from file:///mnt/backup/kvd")
@@ -163,9 +179,8 @@ def recipes(site):
     testing.step("a lost quorum: five commands")
 
     lose(m3)
-    removal, rest = site.recovery.take_block("kvctl member remove").split("\n", 1)
-    m1.until(removal)  # refused for 5 s after the restart above
-    assert site.follow(m1, rest) == 2
+    m1.until(site.recovery.take_block("$ kvctl member remove"))  # refused for 5 s after the restart above
+    assert site.follow(m1, site.recovery.take_block("kvutl cluster-file m4")) == 2
     expect_voters(m4, 3)
     assert "10.0.0.3" not in m4.until("kvutl client app") + m4.until("kvctl endpoint health")
     testing.step("a lost machine: three commands")

@@ -202,7 +202,8 @@ class Cluster:
 
     def lose_machine(self, host=None, first_lines=0):
         host = host or self.pick()[0]
-        script = RECOVERY.take_block("kvctl member remove", {"remove m3": f"remove {member(host)}"})
+        script = RECOVERY.take_block("$ kvctl member remove", {"remove m3": f"remove {member(host)}"})
+        script += "\n" + RECOVERY.take_block("kvutl cluster-file m4")
         self.lose([host])
         self.forget_names()
         at, (new,) = self.pick()[0], self.buy(1)
@@ -277,8 +278,9 @@ class Cluster:
             host.scrap()
 
     def restore(self, interrupted=False, source=""):
-        restore, start = RECOVERY.take_block("kvutl recover").splitlines()
-        on_all(self.living, RECOVERY.take_block("systemctl stop"))
+        page = RECOVERY.section("Restore the cluster")
+        restore, start = page.take("kvutl recover"), page.take("systemctl start")
+        on_all(self.living, page.take_block("systemctl stop"))
         wiped = self.pick() if self.random.random() < 0.5 else []
         on_all(wiped, "find /var/lib/kvd -mindepth 1 -delete")
         restore, restored = ("kvutl restore --in-place", self.living) if self.restores_each else (restore, self.pick())
@@ -436,7 +438,7 @@ def move_and_leaks(cluster):
     # It gets the same cluster ID, and must not vote with another list.
     m3.run(restore.replace("--members ", "--members m9=10.0.0.9,"))
     wait_until("the others refuse m3", lambda: "began with" in m3.journal(), PATIENCE, 1)
-    m3.run("systemctl stop kvd\n" + RECOVERY.take("mv -T") + "\n" + RECOVERY.take_block("systemctl start"))
+    m3.run(RECOVERY.section("A disk is lost").take_block("systemctl stop"))
     cluster.check()
 
     m1.run("kvctl snapshot save /mnt/backup/backup.db")

@@ -1,4 +1,4 @@
-// Where a bucket is, and how it is addressed: the content of an s3:// URL (docs/s3.md).
+// Where a bucket is, and how it is addressed: the content of an s3:// URL (docs/archive.md#object-stores).
 //
 // Thread-safety: plain values and pure functions.
 #pragma once

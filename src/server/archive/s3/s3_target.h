@@ -2,7 +2,7 @@
 //
 //   s3://BUCKET/PREFIX?endpoint=http://HOST:PORT&region=REGION
 //
-// docs/s3.md has all parameters, the environment variables and the sources of credentials.
+// docs/archive.md#object-stores has all parameters, the environment variables and the sources of credentials.
 //
 // Thread-safety: that of Target. Errors of the target: those of S3Client (s3_client.h).
 #pragma once
