@@ -22,14 +22,12 @@
 #include "server/bootstrap/own_urls.h"
 #include "server/config/protection.h"
 #include "server/config/url.h"
-#include "server/disk/data_version.h"
 #include "server/disk/repair_record.h"
 #include "server/membership/member_files.h"
 #include "server/membership/memory_mark.h"
-#include "server/recovery/ancestry.h"
-#include "server/recovery/failover/failover_start.h"
+#include "server/recovery/failover/rejoin.h"
 #include "server/recovery/restore/file_owner.h"
-#include "server/recovery/restore/former_directories.h"
+#include "server/start/facts.h"
 #include "wal/wal.h"
 
 namespace kvd::embed {
@@ -262,19 +260,6 @@ void ClosePorts(Ports open, const server::ParseResult& parsed, server::Config& c
   }
 }
 
-// A recovery also leaves one member, which keeps the options of its cluster. The file of the peers is missing or old
-// after a short run, so the data decide.
-bool IsAloneSinceFounding(const server::Config& config) {
-  base::FileSystem& fs = base::PosixFileSystem();
-  const auto version = server::ReadDataVersion(fs, config.MemberDir()).value_or(std::nullopt);
-  if (!version || version->cluster_id != server::ClusterIdOf({version->member_id}) ||
-      server::WasRecovered(server::ReadFailover(fs, config.MemberDir()).value_or(server::FailoverRecord())))
-    return false;
-  const std::optional<server::MemberFacts> data = server::ReadLastData(
-      server::OldData(config.data_dir, config.WalDir(), !config.wal_dir.empty(), fs), config);
-  return data && data->failure.ok() && data->members.size() <= 1;
-}
-
 Status ChoosePorts(const Member::Options& options, const server::ParseResult& parsed,
                    server::Config& config) {
   Ports ports = PortsOf(options, parsed);
@@ -288,7 +273,8 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
     return std::ranges::count(stored, server::ToStrings(urls), &server::Member::peer_urls) > 0;
   };
   if (stored.size() <= 1 && options.cluster.size() > 1 && !config.force_new_cluster &&
-      (has(NoUrl("peers")) || (options.join != Member::Join::kExisting && IsAloneSinceFounding(config)))) {
+      (has(NoUrl("peers")) ||
+       (options.join != Member::Join::kExisting && server::IsAloneSinceFounding(config)))) {
     return {Code::kFailedPrecondition,
             StrCat(config.data_dir,
                    " has a store of one member, and `cluster` founds an empty one. To grow the store, give "
@@ -427,9 +413,11 @@ Status CheckFoundsNoStore(const MemberConfig& member, bool had_data) {
   if (!has_log.ok() || *has_log) return FromAbsl(has_log.status());
   if (!member.must_have_data) {
     // A member renames its data to join again.
-    const absl::StatusOr<server::Config> next = server::ForRejoining(config, base::PosixFileSystem());
-    if (!next.ok() || next->initial_cluster_state == server::ClusterState::kAuto)
-      return FromAbsl(next.status());
+    const absl::StatusOr<server::FailoverRecord> removed =
+        server::ReadFailover(base::PosixFileSystem(), server::RemovedMemberDir(config));
+    if (!removed.ok() || config.initial_cluster_state == server::ClusterState::kAuto ||
+        !server::UrlsToJoin(config, *removed).empty())
+      return FromAbsl(removed.status());
     return {Code::kFailedPrecondition, config.WalDir() + " was moved or deleted while it was in use"};
   }
   return {

@@ -474,6 +474,15 @@ absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnviro
   return JoinAs(config, admission->local_id, admission->cluster, environment);
 }
 
+absl::StatusOr<BootstrapResult> AwaitAndEnter(const Config& config,
+                                              const bootstrap_internal::Founding& founding,
+                                              const BootstrapEnvironment& environment, DataDir& dir) {
+  const absl::StatusOr<std::optional<Admission>> admission = AwaitCluster(config, founding, dir, environment);
+  if (!admission.ok()) return admission.status();
+  if (!admission->has_value()) return StartNew(config, environment, dir);
+  return JoinAs(config, (*admission)->local_id, (*admission)->cluster, environment);
+}
+
 // --initial-cluster-state=auto.
 absl::StatusOr<BootstrapResult> FormOrJoin(const Config& config, const BootstrapEnvironment& environment,
                                            DataDir& dir) {
@@ -486,11 +495,8 @@ absl::StatusOr<BootstrapResult> FormOrJoin(const Config& config, const Bootstrap
       MembersOf(initial_members, config.initial_cluster_token);
   if (!members.ok()) return members.status();
   const Member* own = ByName(*members, config.name);
-  const absl::StatusOr<std::optional<Admission>> admission = AwaitCluster(
-      config, {initial_members, IdOfCluster(*members), own == nullptr ? 0 : own->id}, dir, environment);
-  if (!admission.ok()) return admission.status();
-  if (!admission->has_value()) return StartNew(config, environment, dir);
-  return JoinAs(config, (*admission)->local_id, (*admission)->cluster, environment);
+  return AwaitAndEnter(config, {initial_members, IdOfCluster(*members), own == nullptr ? 0 : own->id},
+                       environment, dir);
 }
 
 absl::StatusOr<BootstrapResult> Start(const Config& config, const BootstrapEnvironment& environment,
@@ -531,22 +537,12 @@ absl::StatusOr<BootstrapResult> StaticCluster(const Config& config, const Bootst
   return result;
 }
 
-absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, bool has_data,
-                                          const BootstrapEnvironment& environment) {
+absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, const BootstrapEnvironment& environment,
+                                          const Urls& join_at) {
   DataDir dir(config, *environment.fs);
-  if (has_data) {
-    if (absl::Status usable = dir.Prepare(); !usable.ok()) return usable;
-    if (config.ShouldDiscover() || !config.discovery_srv.empty()) {
-      KVD_LOG(kInfo, "discovery settings are ignored: the data directory has been initialised",
-              {"data-dir", config.data_dir});
-    }
-    BootstrapResult result;
-    result.mode = StartMode::kRestart;
-    return result;
-  }
-  auto result = Start(config, environment, dir);
-  // With a discovery service, StartNew has prepared the directory.
-  if (result.ok() && !config.ShouldDiscover()) {
+  auto result = join_at.empty() ? Start(config, environment, dir)
+                                : AwaitAndEnter(config, {.join_at = join_at}, environment, dir);
+  if (result.ok()) {
     if (absl::Status usable = dir.Prepare(); !usable.ok()) result = usable;
   }
   if (!result.ok()) dir.Undo();

@@ -1,6 +1,5 @@
-// Decides how a member starts: it forms a new cluster, joins a running one, or restarts from its data. The
-// rules and the error texts are etcd's. This is the only place that decides it; server/disk then opens or
-// creates the data.
+// Finds the cluster of a member without data: it forms a new one, or joins a running one. The rules and the
+// error texts are etcd's. server/start calls it, and then creates the data.
 //
 // Thread-safety: functions of their arguments. They block on the disk and the network.
 // Errors: kFailedPrecondition and kInvalidArgument, whose text tells the operator what is wrong; kUnavailable
@@ -31,14 +30,12 @@ namespace kvd::server {
 class DiscoveryService;  // server/bootstrap/discovery.h
 
 enum class StartMode {
-  kNew,      // form a cluster: the log begins with the entries that add its members, the same on each of them
-  kJoin,     // join a running cluster: the log is empty, and the leader sends everything
-  kRestart,  // go on from the log and the database
+  kNew,   // form a cluster: the log begins with the entries that add its members, the same on each of them
+  kJoin,  // join a running cluster: the log is empty, and the leader sends everything
 };
 
 struct BootstrapResult {
   StartMode mode = StartMode::kNew;
-  // With kRestart these are empty, since the log holds them.
   uint64_t local_id = 0;
   uint64_t cluster_id = 0;
   // All members of the cluster, this one among them, sorted by ID. Their names are empty if the cluster was
@@ -142,10 +139,11 @@ struct BootstrapEnvironment {
 // Borrows the settings.
 absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& config, int interrupt_fd = -1);
 
-// Creates the data directory if it is missing, and decides how to start. `has_data`: the data directory holds
-// a member's data, from which it restarts. REQUIRES: Validate(config) is OK.
-absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, bool has_data,
-                                          const BootstrapEnvironment& environment);
+// Finds the cluster, and creates the data directory if it is missing. If `join_at` has URLs, the member joins
+// there as with --initial-cluster-state=auto, and ignores the members in its settings.
+// REQUIRES: Validate(config) is OK.
+absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, const BootstrapEnvironment& environment,
+                                          const Urls& join_at = {});
 
 // For the operator: that the member at `who` does not respond on its peer port, with the cause in `error`.
 std::string DescribeSilence(const Config& config, const std::string& who, const absl::Status& error);

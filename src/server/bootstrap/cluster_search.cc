@@ -16,13 +16,13 @@ constexpr Duration kJoinTimeout = std::chrono::seconds(15);
 
 }  // namespace
 
-ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& initial_members,
+ClusterSearch::ClusterSearch(const Config& config, const Founding& founding,
                              const BootstrapEnvironment& environment)
     : config_(config),
       environment_(environment),
       own_urls_(ToStrings(config.advertise_peer_urls)),
       skipped_(own_urls_.begin(), own_urls_.end()) {
-  for (const auto& [name, urls] : initial_members) {
+  for (const auto& [name, urls] : founding.initial_members) {
     for (const std::string& url : ToStrings(urls)) {
       // A cluster file keeps the founders that have left, because the cluster's ID follows from them. They may still run the
       // side from before a recovery.
@@ -33,7 +33,8 @@ ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& initial_member
       }
     }
   }
-  Learn(config.listed_peers);
+  for (const Url& url : founding.join_at) listed_.insert(url.ToString());
+  if (founding.join_at.empty()) Learn(config.listed_peers);
 }
 
 void ClusterSearch::Learn(const std::vector<std::string>& peer_urls) {

@@ -24,8 +24,7 @@ class ClusterSearch {
     RemoteCluster cluster;
   };
 
-  ClusterSearch(const Config& config, const UrlsMap& initial_members,
-                const BootstrapEnvironment& environment);
+  ClusterSearch(const Config& config, const Founding& founding, const BootstrapEnvironment& environment);
 
   // Adds peer URLs at which a member runs or has run.
   void Learn(const std::vector<std::string>& peer_urls);

@@ -35,7 +35,7 @@ class ClusterWait {
         environment_(environment),
         cluster_(ToString(founding.initial_members)),
         record_(config, *environment.fs),
-        search_(config, founding.initial_members, environment) {}
+        search_(config, founding, environment) {}
 
   absl::StatusOr<std::optional<Admission>> Run() {
     if (absl::Status begun = Begin(); !begun.ok()) return begun;
@@ -68,13 +68,15 @@ class ClusterWait {
     std::optional<Admission> admission = std::nullopt;
   };
 
+  bool UsesClusterFile() const { return config_.HasClusterFile() && founding_.join_at.empty(); }
+
   absl::Status Begin() {
     const absl::StatusOr<std::optional<std::vector<std::string>>> last_peers = record_.LastPeers();
     if (!last_peers.ok()) return last_peers.status();
     has_left_ = last_peers->has_value();
     if (has_left_) search_.Learn(**last_peers);
     // The members in its cluster file may all be gone. The current members call one that has lost its data.
-    if (founding_.local_id == 0 && !config_.HasClusterFile()) return absl::OkStatus();
+    if (founding_.local_id == 0 && !UsesClusterFile()) return absl::OkStatus();
     const absl::StatusOr<bool> ready = record_.IsReady(founding_.cluster_id, founding_.local_id);
     if (!ready.ok()) return ready.status();
     ready_ = *ready && !has_left_;
@@ -124,8 +126,7 @@ class ClusterWait {
   // a host name for the same address. Returns an obstacle, or nothing.
   absl::StatusOr<std::string> DoubtOwnUrl(const std::vector<ClusterSearch::View>& views) const {
     const Urls& own = config_.advertise_peer_urls;
-    if (!config_.HasClusterFile() || own.front().IsUnix() || config_.name != own.front().Hostname())
-      return "";
+    if (!UsesClusterFile() || own.front().IsUnix() || config_.name != own.front().Hostname()) return "";
     for (const std::string& url : config_.listed_peers) {
       if (url != Join(own) && UrlMatcher(environment_).Same({url}, ToStrings(own)))
         return absl::FailedPreconditionError(

@@ -16,9 +16,10 @@ namespace kvd::server::bootstrap_internal {
 
 // The cluster that the members of --initial-cluster found.
 struct Founding {
-  UrlsMap initial_members;
+  UrlsMap initial_members = {};
   uint64_t cluster_id = 0;
-  uint64_t local_id = 0;  // 0: this member is no founder
+  uint64_t local_id = 0;  // 0: this member is not among them
+  Urls join_at = {};      // in place of all that: the member only joins, and asks here
 };
 
 // A running cluster that has just added this member.

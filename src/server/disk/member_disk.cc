@@ -193,6 +193,7 @@ absl::Status MemberDisk::Examine(Inspection& inspection) {
   Inspection::Findings& found = inspection.found();
   State& state = inspected_ = State();
   state.conf_state = found.applied.conf_state;
+  if (found.version.has_value()) state.epoch = found.version->epoch;
   if (found.source == Source::kNone) state.unusable = std::string(found.unusable.message());
   state.may_open_later = found.source == Source::kNone && base::CanPass(found.unusable);
   absl::Status status = found.has_log
@@ -270,7 +271,6 @@ absl::Status MemberDisk::Hold() {
 absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
   const std::optional<DataVersion>& version = inspection.found().version;
   State state = std::move(inspected_);
-  if (version.has_value()) state.epoch = version->epoch;
   absl::Status status = OpenDatabase(inspection, state);
   if (status.ok() && options_.force_new_cluster && forced_after_) {
     // The new epoch is stored first, so that a member with a changed log never talks to the old members.

@@ -92,6 +92,8 @@ class MemberDisk {
 
   // --- Before the member runs ---
 
+  // Before Inspect: sets DiskOptions::force_new_cluster.
+  void ForceNewCluster() { options_.force_new_cluster = true; }
   absl::StatusOr<bool> HasLog() const;
   // Whether there is a database with any applied entry.
   absl::StatusOr<bool> HasState();
@@ -170,7 +172,7 @@ class MemberDisk {
   // Removes the files that an earlier process has left; see ReceivedSnapshots::RemoveLeftOver.
   void RemoveLeftOver(bool keep_received);
 
-  const DiskOptions options_;
+  DiskOptions options_;
   base::FileSystem& fs_;
   base::Executor& background_;
   SnapshotFiles snapshots_;

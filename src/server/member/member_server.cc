@@ -33,6 +33,7 @@
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
+#include "server/membership/renamed_data/renames.h"
 #include "server/membership/version.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
@@ -46,7 +47,7 @@
 #include "server/observability/metrics/node_metrics.h"
 #include "server/observability/metrics/peer_metrics.h"
 #include "server/recovery/awaited_voters.h"
-#include "server/recovery/failover/failover_start.h"
+#include "server/recovery/failover/rejoin.h"
 #include "server/start/credentials.h"
 #include "server/start/member_start.h"
 #include "storage/store.h"
@@ -65,8 +66,8 @@ struct MemberServer::Impl {
   Impl(Config settings, Options given) : config(std::move(settings)), options(std::move(given)) {}
   ~Impl();
 
-  // The parts of step 5 of MemberServer::Start.
-  absl::Status AssembleNode(MemberStart::Opened opened, const std::vector<Member>& members);
+  // The parts of MemberServer::Start that follow MemberStart::Run.
+  absl::Status AssembleNode(MemberStart::Opened opened);
   absl::Status AssembleServices(std::unique_ptr<archive::Target> backup_target);
   absl::Status Listen();
   void Serve();
@@ -251,8 +252,7 @@ void ListClockDifferences(const Node& node, const PeerLink& peers, const Problem
 
 }  // namespace
 
-absl::Status MemberServer::Impl::AssembleNode(MemberStart::Opened opened,
-                                              const std::vector<Member>& members) {
+absl::Status MemberServer::Impl::AssembleNode(MemberStart::Opened opened) {
   data_dir_lock.emplace(config.data_dir);
   MemberDisk::State* const state = &opened.state;
   credentials = std::move(opened.credentials);
@@ -280,7 +280,7 @@ absl::Status MemberServer::Impl::AssembleNode(MemberStart::Opened opened,
   events.on_displacement = options.on_displacement;
   last_term = state->log->TermAt(state->log->LastIndex()).value_or(0);
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), disk,
-                                std::move(*state), members, *peers, std::move(events));
+                                std::move(*state), opened.members, *peers, std::move(events));
   return node->Load();
 }
 
@@ -407,32 +407,24 @@ MemberServer::~MemberServer() = default;
 
 absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
                                                                   const Options& options) {
-  // 1. Finish interrupted moves.
-  absl::StatusOr<Config> settings = FinishInterruptedMoves(config, base::PosixFileSystem());
+  // A crash may have interrupted the last stop while it renamed the data of a removed member.
+  absl::Status status = FinishRenamingRemoved(base::PosixFileSystem(), config.data_dir, config.wal_dir);
+  if (!status.ok()) return status;
+  absl::StatusOr<Config> settings = WithStoredRole(config, base::PosixFileSystem());
   if (!settings.ok()) return settings.status();
   // After an error, its destructor removes what the start has created.
   auto member = std::make_unique<Impl>(*std::move(settings), options);
 
-  // 2. Inspect the archive's target, certificates, paths, ports and data.
   absl::StatusOr<std::unique_ptr<archive::Target>> backup_target =
       archive::OpenTargetOf(member->config, base::PosixFileSystem());
   if (!backup_target.ok()) return backup_target.status();
-  const absl::StatusOr<MemberStart::Facts> facts = member->start.Inspect();
-  if (!facts.ok()) return facts.status();
-
-  // 3. Decide: found, join, restart, become a successor, or refuse.
-  const absl::StatusOr<MemberStart::Plan> plan = member->start.Decide(*facts);
-  if (!plan.ok()) return plan.status();
-
-  // 4. Open the data.
-  absl::StatusOr<MemberStart::Opened> opened = member->start.Open(*plan);
+  absl::StatusOr<MemberStart::Opened> opened = member->start.Run();
   if (!opened.ok()) return opened.status();
 
-  // 5. Serve.
-  absl::Status status = member->AssembleNode(*std::move(opened), plan->how.members);
+  status = member->AssembleNode(*std::move(opened));
   if (status.ok()) status = member->AssembleServices(*std::move(backup_target));
   if (status.ok()) status = member->Listen();
-  if (status.ok()) status = member->start.Finish(*plan);
+  if (status.ok()) status = member->start.Finish();
   if (!status.ok()) return status;
   member->Serve();
   return std::unique_ptr<MemberServer>(new MemberServer(std::move(member)));

@@ -31,7 +31,7 @@ DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descript
   disk.force_new_cluster = config.force_new_cluster;
   disk.seed = base::SystemSeed();
   // An operator who gives no peer URLs does not mean to replace the registered ones with the default.
-  if (config.force_new_cluster && config.advertise_peer_urls != DefaultConfig().advertise_peer_urls) {
+  if (config.advertise_peer_urls != DefaultConfig().advertise_peer_urls) {
     disk.peer_urls = ToStrings(config.advertise_peer_urls);
   }
   disk.may_drop_v2_data = config.MayDropV2Data();

@@ -1,4 +1,4 @@
-// The names in a data directory. Each small file has one writer, named beside it. src/wal names the files of the log.
+// The names in a data directory. The header beside a small file describes it. src/wal names the files of the log.
 //
 // Thread-safety: constants and pure functions.
 #pragma once
@@ -26,9 +26,9 @@ inline constexpr std::string_view kFounding = "founding";         // bootstrap/f
 inline constexpr std::string_view kPeers = "peers";               // membership/peers_file.h
 inline constexpr std::string_view kRepair = "repair";             // disk/repair_record.h
 inline constexpr std::string_view kLeaseEnds = "lease-ends";      // member/lease_ends.h
-inline constexpr std::string_view kFailover = "failover";         // node/cluster/failover.h
-inline constexpr std::string_view kRemoved = "removed";           // recovery/failover/failover_start.h
-inline constexpr std::string_view kForced = "forced";             // likewise
+inline constexpr std::string_view kFailover = "failover";         // recovery/failover_record.h
+inline constexpr std::string_view kRemoved = "removed";           // recovery/failover/rejoin.h
+inline constexpr std::string_view kForced = "forced";             // start/plan.h
 inline constexpr std::string_view kLostLog = "lost-log";          // disk/lost_log_marker.h
 inline constexpr std::string_view kScrub = "scrub";               // node/integrity/scrub_progress.h
 inline constexpr std::string_view kScrubDamage = "scrub-damage";  // likewise

@@ -2,8 +2,9 @@ kvd_part(server recovery
   SOURCES
     ancestry.cc
     awaited_voters.cc
-    failover/failover_start.cc
     failover/forced_alarms.cc
+    failover/promotion.cc
+    failover/rejoin.cc
     failover/stopped_member.cc
     failover_record.cc
     founding_check.cc

@@ -3,11 +3,14 @@
 #include <algorithm>
 #include <chrono>
 
+#include "absl/strings/str_join.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
 #include "server/bootstrap/founding_rules.h"
+#include "server/bootstrap/recovery_advice.h"
 #include "server/config/start_checks.h"
 #include "server/recovery/recovered_member.h"
+#include "server/recovery/split_brain.h"
 
 namespace kvd::server {
 namespace {
@@ -56,6 +59,15 @@ absl::Status CheckIsLost(const std::string& url, const absl::Status& error, cons
 
 }  // namespace
 
+std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& record) {
+  Ancestry ancestry;
+  ancestry.Add(record);
+  ancestry.peer_urls.insert(record.old_urls().begin(), record.old_urls().end());
+  for (const Url& url : config.library.join) ancestry.peer_urls.insert(url.ToString());
+  for (const Url& url : config.advertise_peer_urls) ancestry.peer_urls.erase(url.ToString());
+  return ancestry.peer_urls;
+}
+
 absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id,
                                        const std::set<std::string>& urls,
                                        const BootstrapEnvironment& environment) {
@@ -87,6 +99,43 @@ absl::Status CheckNoQuorum(const Config& member, const Ancestry& ancestry, const
                      "cluster, stop all members first"));
   }
   return unknown;
+}
+
+absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& own,
+                                    const Succession& succession, const std::vector<Member>& members,
+                                    const BootstrapEnvironment& environment) {
+  kvdpb::Standing ours;
+  ours.set_cluster_id(own.cluster_id);
+  ours.set_history(own.epoch);
+  *ours.mutable_succession() = succession;
+  std::vector<std::string> other_side;
+  std::set<std::string> may_be_own;  // members of etcd send no status message
+  for (const Member& member : members) {
+    if (own.epoch == 0 || member.id == own.member_id || member.is_learner) continue;
+    const absl::StatusOr<std::string> body =
+        environment.fetch_status_message(member.peer_urls, std::chrono::seconds(1));
+    if (absl::IsCancelled(body.status())) return body.status();
+    FailoverRecord message;
+    if (!body.ok() || !message.ParseFromString(*body)) continue;
+    const kvdpb::Standing& other = message.standing();
+    if (other.history() == own.epoch && other.has_leader()) return absl::OkStatus();
+    if (BarsStart(ours, other)) other_side = member.peer_urls;
+    if (other.history() == own.epoch || !message.has_standing())
+      may_be_own.insert(member.peer_urls.begin(), member.peer_urls.end());
+  }
+  if (other_side.empty()) return absl::OkStatus();
+  const absl::StatusOr<std::string> quorum = FindQuorum(config, own.cluster_id, may_be_own, environment);
+  if (!quorum.ok() || !quorum->empty()) return quorum.status();
+  const absl::StatusOr<RemoteCluster> theirs = environment.fetch_cluster(other_side, std::chrono::seconds(1));
+  return UnlessSkipped(
+      config, StartCheck::kCluster,
+      absl::FailedPreconditionError(base::StrCat(
+          "the member at ", absl::StrJoin(other_side, ","),
+          " serves a recovery or a copy of this cluster, so this start could cause a split brain. "
+          "This member cannot tell how many revisions only it has; its data are unchanged. "
+          "To keep them, stop the members of that side (`systemctl disable --now kvd`), and start this "
+          "member again. To join that side without them: `",
+          RecoverCommand(config, theirs.value_or(RemoteCluster()).members, 0), "`")));
 }
 
 }  // namespace kvd::server

@@ -17,6 +17,9 @@
 
 namespace kvd::server {
 
+// The peer URLs at which the cluster from before the recovery in this record may still run.
+std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& record);
+
 // The first of these peer URLs at which a member of the cluster confirms a quorum; empty if there is none. At an address
 // that a library member joins, any cluster counts. Errors: kCancelled.
 absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id,
@@ -28,5 +31,12 @@ absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id
 // URL, or is nothing. Errors: kFailedPrecondition; errors of the peer TLS and of `go_on`.
 absl::Status CheckNoQuorum(const Config& member, const Ancestry& ancestry, const std::vector<Member>& members,
                            const std::optional<std::vector<std::string>>& given_up, GoOn go_on);
+
+// For an ordinary restart of the member `own`. A recovery from an older backup on an emptied machine cannot
+// list the newest epoch. So the start is refused while another side serves at the address of one of
+// `members`, unless their cluster has a leader. Errors: kFailedPrecondition; kCancelled.
+absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& own,
+                                    const Succession& succession, const std::vector<Member>& members,
+                                    const BootstrapEnvironment& environment);
 
 }  // namespace kvd::server

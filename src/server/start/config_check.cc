@@ -22,7 +22,6 @@
 #include "server/config/input_text.h"
 #include "server/membership/peers_file.h"
 #include "server/node/peers/peer_paths.h"
-#include "server/recovery/failover/failover_start.h"
 #include "server/start/certificate_faults.h"
 #include "server/start/credentials.h"
 #include "server/start/member_start.h"
@@ -166,7 +165,7 @@ int CheckConfig(const ParseResult& parsed, MakeDiskOptions disk_options) {
     // The checks log their own warnings, such as that of a certificate that expires.
     base::InitLogging({.level = base::LogLevel::kWarn, .format = base::LogOptions::Format::kText})
         .IgnoreError();
-    const absl::StatusOr<Config> config = AfterFailover(parsed.config, base::PosixFileSystem());
+    const absl::StatusOr<Config> config = WithStoredRole(parsed.config, base::PosixFileSystem());
     for (const absl::Status& result :
          config.ok() ? CheckMachine(*config, disk_options) : std::vector{config.status()}) {
       std::string message = WithoutUrlPasswords(std::string(result.message()));

@@ -112,20 +112,19 @@ absl::Status CheckInitialId(const Config& config, uint64_t local_id, uint64_t cl
 }  // namespace
 
 absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
-                           const std::vector<Member>& members) {
+                           const std::vector<Member>& members, bool is_forced) {
   const auto owner =
       std::find_if(members.begin(), members.end(), [&](const Member& m) { return m.id == local_id; });
   if (owner == members.end()) return CheckInitialId(config, local_id, cluster_id);
   // The data of a read replica may be all that is left of a cluster.
-  const absl::Status role =
-      config.force_new_cluster ? absl::OkStatus() : CheckRole(*owner, config.read_replica);
+  const absl::Status role = is_forced ? absl::OkStatus() : CheckRole(*owner, config.read_replica);
   if (!role.ok()) return absl::FailedPreconditionError(base::StrCat(config.data_dir, ": ", role.message()));
   const auto is_advertised = [&](const Member& member) {
     return HasAnyUrl(member, config.advertise_peer_urls);
   };
   if (is_advertised(*owner)) return absl::OkStatus();
   // The other members are about to be removed, so their addresses say nothing.
-  if (config.force_new_cluster && owner->name == config.name) return absl::OkStatus();
+  if (is_forced && owner->name == config.name) return absl::OkStatus();
 
   absl::Status fits;
   // The list may be out of date, and the cluster refuses an address that is still taken. Without `cluster`, the name of a
@@ -138,7 +137,7 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
   } else if (NamesOnlyStrangers(config, members)) {
     fits = NoAddressMatches(config, *owner, cluster_id, members);
   }
-  if (!fits.ok() || config.force_new_cluster || RegistersPeerUrls(config, members)) return fits;
+  if (!fits.ok() || is_forced || RegistersPeerUrls(config, members)) return fits;
   const std::vector<std::string> advertised = ToStrings(config.advertise_peer_urls);
   KVD_LOG(kWarn,
           "this member advertises other peer URLs than the cluster knows; the others do not reach it there "

@@ -7,14 +7,15 @@
 
 namespace kvd::server {
 
-// On a restart: checks that the data directory belongs to this member. `local_id` and `cluster_id` come from
-// the log, `members` from the database and the log. kFailedPrecondition if the settings seem to be those of another
-// member or cluster, unless --skip-start-checks names that check, and if --read-replica does not fit the member.
+// Checks that the data directory belongs to this member. `local_id` and `cluster_id` come from the log, and
+// `members` from the database and the log. Errors: kFailedPrecondition if --read-replica does not fit the
+// member, or if the settings seem to be those of another member or cluster and that check is not skipped.
 absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
-                           const std::vector<Member>& members);
+                           const std::vector<Member>& members, bool is_forced = false);
 
-// On a restart at other peer URLs than the cluster knows: whether the member `own` does not run at those. A clone of its
-// disk would take over its streams. Errors: kFailedPrecondition, unless --skip-start-checks names this check; kCancelled.
+// For a start at other peer URLs than the cluster knows: checks that the member `own` does not run at the known
+// ones, because a clone of its disk would get its streams. Errors: kFailedPrecondition, unless the check is
+// skipped; kCancelled.
 absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const std::vector<Member>& members,
                             const BootstrapEnvironment& environment);
 

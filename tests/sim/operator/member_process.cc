@@ -7,7 +7,8 @@
 #include "base/check.h"
 #include "operator/start_environment.h"
 #include "server/member/part_options.h"
-#include "server/recovery/failover/failover_start.h"
+#include "server/membership/renamed_data/renames.h"
+#include "server/recovery/failover/rejoin.h"
 #include "server/recovery/founding_check.h"
 #include "server/start/member_start.h"
 #include "storage/store.h"
@@ -36,11 +37,12 @@ MemberProcess::MemberProcess(const ProcessSurroundings& surroundings, size_t mac
     : surroundings_(surroundings),
       world_(surroundings.network.world()),
       machine_(machine),
-      config_(server::FinishInterruptedMoves(config, disk.fs()).value()),
+      config_(server::WithStoredRole(config, disk.fs()).value()),
       disk_(disk),
       obstacle_(obstacle),
       random_(seed),
       start_(std::make_shared<BlockingCall>([this] { RunStart(); })) {
+  KVD_CHECK(server::FinishRenamingRemoved(disk.fs(), config.data_dir, config.wal_dir).ok(), "the disk works");
   start_->Resume();
 }
 
@@ -122,17 +124,13 @@ absl::Status MemberProcess::Start() {
   };
   start.Simulate({std::move(environment),
                   obstacle_.port_in_use ? absl::UnavailableError("a port is in use") : absl::OkStatus()});
-  const absl::StatusOr<server::MemberStart::Facts> facts = start.Inspect();
-  if (!facts.ok()) return facts.status();
-  const absl::StatusOr<server::MemberStart::Plan> plan = start.Decide(*facts);
-  if (!plan.ok()) return plan.status();
-  absl::StatusOr<server::MemberStart::Opened> opened = start.Open(*plan);
+  absl::StatusOr<server::MemberStart::Opened> opened = start.Run();
   if (!opened.ok()) return opened.status();
 
   const bool is_auto = config_.initial_cluster_state == server::ClusterState::kAuto;
-  if (plan->how.mode == server::StartMode::kNew) {
+  if (start.kind() == server::StartKind::kFound) {
     world_.Count(is_auto ? Occurrence::kFoundedAuto : Occurrence::kFounded, config_.name);
-  } else if (plan->how.mode == server::StartMode::kJoin) {
+  } else if (start.kind() == server::StartKind::kJoin) {
     disk_.choice = -1;
     world_.Count(is_auto ? Occurrence::kJoinedAuto : Occurrence::kJoined, config_.name);
   }
@@ -155,11 +153,10 @@ absl::Status MemberProcess::Start() {
                                         &bulk};
   endpoint_ = std::make_shared<PeerEndpoint>(surroundings_.network, machine_,
                                              config_.advertise_peer_urls.front().ToString(), disk_.fs());
-  node_ =
-      std::make_unique<server::Node>(std::move(options), executors, *member_disk_, std::move(opened->state),
-                                     plan->how.members, *endpoint_, NodeEvents());
+  node_ = std::make_unique<server::Node>(std::move(options), executors, *member_disk_,
+                                         std::move(opened->state), opened->members, *endpoint_, NodeEvents());
   if (absl::Status loaded = node_->Load(); !loaded.ok()) return loaded;
-  if (absl::Status finished = start.Finish(*plan); !finished.ok()) return finished;
+  if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   if (end_) return end_->why;
   endpoint_->Open(*node_);
   if (!config_.backup_to.empty()) StartArchiver();

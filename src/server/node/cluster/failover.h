@@ -1,5 +1,5 @@
 // Recoveries within the running members (decision 48). The member that `kvctl failover` chooses records the request and
-// exits; its next start begins a new history (recovery/failover/failover_start.h). The members exchange their Standing with members
+// exits; its next start begins a new history (recovery/failover/promotion.h). The members exchange their Standing with members
 // of other histories, and obey the result of recovery/split_brain.h.
 //
 // Thread-safety: Check on the background executor, the rest on any thread. Ownership: borrows everything; the executors

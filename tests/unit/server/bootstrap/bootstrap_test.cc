@@ -113,7 +113,7 @@ class BootstrapTest : public testing::Test {
     return Settings("m1", "http://10.0.0.1:2380", kThree, state);
   }
   std::string Failure(const Config& config) {
-    auto result = Bootstrap(config, false, environment_);
+    auto result = Bootstrap(config, environment_);
     return result.ok() ? "it started" : std::string(result.status().message());
   }
   // Three members that run, the first added but not started.
@@ -140,7 +140,7 @@ class BootstrapTest : public testing::Test {
 TEST_F(BootstrapTest, ADefaultMemberHasEtcdsIds) {
   Config config = DefaultConfig();
   config.data_dir = "/data";
-  auto result = Bootstrap(config, false, environment_);
+  auto result = Bootstrap(config, environment_);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_EQ(result->mode, StartMode::kNew);
   EXPECT_EQ(base::HexId(result->local_id), "8e9e05c52164694d");
@@ -153,17 +153,17 @@ TEST_F(BootstrapTest, ADefaultMemberHasEtcdsIds) {
 }
 
 TEST_F(BootstrapTest, EveryMemberOfANewClusterComputesTheSame) {
-  auto one = Bootstrap(First(), false, environment_);
+  auto one = Bootstrap(First(), environment_);
   ASSERT_TRUE(one.ok()) << one.status();
   EXPECT_THAT(asked_, ElementsAre("http://10.0.0.2:2380", "http://10.0.0.3:2380"));
-  auto two = Bootstrap(Settings("m2", "http://10.0.0.2:2380", kThree), false, environment_);
+  auto two = Bootstrap(Settings("m2", "http://10.0.0.2:2380", kThree), environment_);
   ASSERT_TRUE(two.ok()) << two.status();
   EXPECT_EQ(one->cluster_id, two->cluster_id);
   EXPECT_EQ(one->members, two->members);
   EXPECT_NE(one->local_id, two->local_id);
   Config other_token = First();
   other_token.initial_cluster_token = "another";
-  EXPECT_NE(Bootstrap(other_token, false, environment_)->cluster_id, one->cluster_id);
+  EXPECT_NE(Bootstrap(other_token, environment_)->cluster_id, one->cluster_id);
 }
 
 TEST_F(BootstrapTest, WrongClustersAreToldAsEtcdDoes) {
@@ -183,7 +183,7 @@ TEST_F(BootstrapTest, WrongClustersAreToldAsEtcdDoes) {
 }
 
 TEST_F(BootstrapTest, NamesOfOneAddressAreTheSame) {
-  EXPECT_TRUE(Bootstrap(Settings("m1", "http://one.example:2380", kThree), false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(Settings("m1", "http://one.example:2380", kThree), environment_).ok());
   EXPECT_THAT(Failure(Settings("m1", "http://two.example:2380", kThree)),
               HasSubstr("no such host two.example"));
   // The same machine, but another port.
@@ -192,10 +192,10 @@ TEST_F(BootstrapTest, NamesOfOneAddressAreTheSame) {
 }
 
 TEST_F(BootstrapTest, MemberThatRunsElsewhere_IsRefused) {
-  auto first = Bootstrap(First(), false, environment_);
+  auto first = Bootstrap(First(), environment_);
   ASSERT_TRUE(first.ok());
   remote_ = RemoteCluster{first->cluster_id, first->members};
-  EXPECT_TRUE(Bootstrap(First(), false, environment_).ok());  // known, but never started
+  EXPECT_TRUE(Bootstrap(First(), environment_).ok());  // known, but never started
   for (Member& member : remote_->members) {
     if (member.id == first->local_id) member.client_urls = {"http://10.0.0.1:2379"};
   }
@@ -209,7 +209,7 @@ TEST_F(BootstrapTest, MemberThatRunsElsewhere_IsRefused) {
   EXPECT_THAT(Failure(First()), StartsWith("member 1267 has already been bootstrapped"));
   // The members of another cluster on these addresses are others, for instance of one with another token.
   remote_->cluster_id += 1;
-  EXPECT_TRUE(Bootstrap(First(), false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(First(), environment_).ok());
   // With a further voter, that cluster could keep a quorum beside the new one.
   remote_->members.emplace_back().peer_urls = {"http://10.0.0.9:2380"};
   EXPECT_THAT(Failure(First()), HasSubstr("--skip-start-checks=bootstrapped"));
@@ -233,7 +233,7 @@ TEST_F(BootstrapTest, EtcdsDataBesideAnOldMember_AreRefused) {
 TEST_F(BootstrapTest, JoiningTakesTheIdsOfTheRunningCluster) {
   remote_ = Running();
   versions_ = {{"http://10.0.0.2:2380", Version{3, 6, 0}}};
-  auto result = Bootstrap(First(ClusterState::kExisting), false, environment_);
+  auto result = Bootstrap(First(ClusterState::kExisting), environment_);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_EQ(result->mode, StartMode::kJoin);
   EXPECT_EQ(result->local_id, 101u);
@@ -276,17 +276,17 @@ TEST_F(BootstrapTest, SkippedChecks_OverrideOnlyGuesses) {
   config.skip_start_checks = {"versions"};
   remote_ = Running();
   versions_ = {{"http://10.0.0.2:2380", Version{3, 8, 0}}};
-  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(config, environment_).ok());
 
   remote_.reset();
   config = First();
-  const auto first = Bootstrap(config, false, environment_);
+  const auto first = Bootstrap(config, environment_);
   ASSERT_TRUE(first.ok());
   remote_ = RemoteCluster{first->cluster_id + 1, first->members};
   for (Member& member : remote_->members) member.client_urls = {"http://10.0.0.1:2379"};
   EXPECT_THAT(Failure(config), HasSubstr("--skip-start-checks=bootstrapped"));
   config.skip_start_checks = {"bootstrapped"};
-  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(config, environment_).ok());
   remote_->cluster_id = first->cluster_id;
   EXPECT_THAT(Failure(config), HasSubstr("has already been bootstrapped"));
 }
@@ -305,7 +305,7 @@ TEST_F(BootstrapTest, JoiningFailsWithEtcdsMessages) {
   versions_ = {{"http://10.0.0.2:2380", Version{3, 4, 0}}};
   EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
   versions_ = {{"http://10.0.0.2:2380", std::nullopt}, {"http://10.0.0.3:2380", Version{3, 7, 0}}};
-  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(config, environment_).ok());
 
   remote_->members[1].peer_urls = {"http://10.0.0.9:2380"};
   EXPECT_THAT(Failure(config),
@@ -323,7 +323,7 @@ TEST_F(BootstrapTest, JoiningWaitsForAClusterThatHasNotDecidedItsVersion) {
     if (++pauses == 3) versions_["http://10.0.0.3:2380"] = Version{3, 7, 0};
     return absl::OkStatus();
   };
-  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(config, environment_).ok());
   EXPECT_EQ(pauses, 3);
   versions_["http://10.0.0.3:2380"] = std::nullopt;
   EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
@@ -339,7 +339,7 @@ TEST_F(BootstrapTest, AMemberThatHasLostItsDataDoesNotJoinUnderItsOldId) {
 }
 
 TEST_F(BootstrapTest, NewMember_FirstPeerIsBehind_IsRefusedByTheSecond) {
-  const auto first = Bootstrap(First(), false, environment_);
+  const auto first = Bootstrap(First(), environment_);
   ASSERT_TRUE(first.ok());
   remote_ = RemoteCluster{first->cluster_id, first->members};
   views_["http://10.0.0.2:2380"] = *remote_;
@@ -357,22 +357,9 @@ TEST_F(BootstrapTest, Joining_FirstPeerIsBehind_UsesAllViews) {
   // The member was removed and added again, which the first peer has not applied yet.
   behind.members[1].name = "m1";
   remote_->members[1] = {201, {"http://10.0.0.1:2380"}, true, "", {}};
-  EXPECT_EQ(Bootstrap(config, false, environment_).value_or(BootstrapResult()).local_id, 201u);
+  EXPECT_EQ(Bootstrap(config, environment_).value_or(BootstrapResult()).local_id, 201u);
   behind.members.erase(behind.members.begin() + 1);
-  EXPECT_EQ(Bootstrap(config, false, environment_).value_or(BootstrapResult()).local_id, 201u);
-}
-
-TEST_F(BootstrapTest, MemberWithData_Restarts) {
-  auto result = Bootstrap(First(), true, environment_);
-  ASSERT_TRUE(result.ok()) << result.status();
-  EXPECT_EQ(result->mode, StartMode::kRestart);
-  EXPECT_TRUE(asked_.empty());
-  EXPECT_TRUE(*fs_.Exists("/data/member/snap"));
-  // The cluster settings do not count any more.
-  result = Bootstrap(Settings("m9", "http://10.0.0.9:1", "m1=http://10.0.0.1:2380", ClusterState::kExisting),
-                     true, environment_);
-  ASSERT_TRUE(result.ok()) << result.status();
-  EXPECT_EQ(result->mode, StartMode::kRestart);
+  EXPECT_EQ(Bootstrap(config, environment_).value_or(BootstrapResult()).local_id, 201u);
 }
 
 TEST_F(BootstrapTest, ADataDirectoryThatCannotBeUsedIsNamed) {
@@ -402,7 +389,7 @@ TEST_F(BootstrapTest, FailedStart_LeavesNoDirectory) {
 TEST_F(BootstrapTest, SrvRecordsNameTheMembers) {
   services_["_etcd-server._tcp.example.com"] = {
       {"one.example", 2380, 0, 0}, {"10.0.0.2", 2380, 0, 0}, {"10.0.0.3", 2380, 1, 0}};
-  auto result = Bootstrap(FromDns(), false, environment_);
+  auto result = Bootstrap(FromDns(), environment_);
   ASSERT_TRUE(result.ok()) << result.status();
   ASSERT_EQ(result->members.size(), 3u);
   std::vector<std::string> urls;
@@ -413,7 +400,7 @@ TEST_F(BootstrapTest, SrvRecordsNameTheMembers) {
   EXPECT_THAT(urls, testing::UnorderedElementsAre("http://one.example:2380", "http://10.0.0.2:2380",
                                                   "http://10.0.0.3:2380"));
   EXPECT_EQ(result->local_id, BootstrapMemberId({"http://one.example:2380"}, "etcd-cluster"));
-  auto second = Bootstrap(FromDns("0", "http://10.0.0.2:2380"), false, environment_);
+  auto second = Bootstrap(FromDns("0", "http://10.0.0.2:2380"), environment_);
   ASSERT_TRUE(second.ok()) << second.status();
   EXPECT_EQ(second->cluster_id, result->cluster_id);
   EXPECT_EQ(second->members, result->members);
@@ -425,7 +412,7 @@ TEST_F(BootstrapTest, TheServiceNameHasASuffix) {
   EXPECT_THAT(Failure(config), HasSubstr("error querying DNS SRV records for _etcd-server-ssl lookup "
                                          "_etcd-server-ssl._tcp.example.com: no such host; error querying"));
   config.discovery_srv_name = "blue";
-  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+  EXPECT_TRUE(Bootstrap(config, environment_).ok());
 }
 
 TEST_F(BootstrapTest, RecordsThatDoNotFitAreRefused) {
@@ -447,7 +434,7 @@ TEST_F(BootstrapTest, RecordsOfBothKindsMakeOneCluster) {
   services_["_etcd-server-ssl._tcp.example.com"] = {{"10.0.0.1", 2380, 0, 0}};
   Config config = FromDns();
   config.advertise_peer_urls = *ParseUrlList("https://10.0.0.1:2380");
-  auto result = Bootstrap(config, false, environment_);
+  auto result = Bootstrap(config, environment_);
   ASSERT_TRUE(result.ok()) << result.status();
   ASSERT_EQ(result->members.size(), 2u);
   EXPECT_EQ(result->local_id, BootstrapMemberId({"https://10.0.0.1:2380"}, config.initial_cluster_token));
@@ -460,7 +447,7 @@ TEST_F(BootstrapTest, JoiningThroughDnsMatchesByUrls) {
   config.initial_cluster_state = ClusterState::kExisting;
   remote_ = Running();
   versions_ = {{"http://10.0.0.2:2380", Version{3, 6, 0}}};
-  auto result = Bootstrap(config, false, environment_);
+  auto result = Bootstrap(config, environment_);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_EQ(result->mode, StartMode::kJoin);
   EXPECT_EQ(result->local_id, 101u);
@@ -469,7 +456,7 @@ TEST_F(BootstrapTest, JoiningThroughDnsMatchesByUrls) {
 // --- Discovery.
 
 TEST_F(BootstrapTest, DiscoveredMembersFormTheCluster) {
-  auto result = Bootstrap(Discovering(), false, environment_);
+  auto result = Bootstrap(Discovering(), environment_);
   ASSERT_TRUE(result.ok()) << result.status();
   ASSERT_EQ(result->members.size(), 3u);
   EXPECT_EQ(result->local_id, BootstrapMemberId({"http://10.0.0.1:2380"}, "http://d.example/token"));
@@ -502,12 +489,11 @@ TEST_F(BootstrapTest, DiscoveryIsForNewClusters) {
   Config config = Discovering();
   config.initial_cluster_state = ClusterState::kExisting;
   EXPECT_EQ(Failure(config), "discovery URL should not be set when joining existing initial cluster");
-  EXPECT_TRUE(Bootstrap(config, true, environment_).ok());  // a restart does not use the discovery service
 }
 
 TEST_F(BootstrapTest, ADiscoveredMemberThatHasLostItsDataDoesNotStartAnew) {
   Config config = Discovering();
-  auto first = Bootstrap(config, false, environment_);
+  auto first = Bootstrap(config, environment_);
   ASSERT_TRUE(first.ok()) << first.status();
   ASSERT_TRUE(fs_.RemoveAll("/data").ok());
   remote_ = RemoteCluster{first->cluster_id, first->members};

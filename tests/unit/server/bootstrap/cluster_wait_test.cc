@@ -76,7 +76,7 @@ class ClusterWaitTest : public testing::Test {
   // "founds", "joins as ID", or the error.
   std::string Start() {
     pauses_ = 0;
-    const absl::StatusOr<BootstrapResult> result = Bootstrap(config_, false, environment_);
+    const absl::StatusOr<BootstrapResult> result = Bootstrap(config_, environment_, join_at_);
     error_ = std::string(result.status().message());
     if (!result.ok()) return absl::IsCancelled(result.status()) ? "interrupted" : error_;
     if (result->mode == StartMode::kJoin) return "joins as " + std::to_string(result->local_id);
@@ -110,6 +110,7 @@ class ClusterWaitTest : public testing::Test {
   std::map<std::string, absl::StatusOr<RemoteCluster>> running_;
   std::map<std::string, absl::StatusOr<Announced>> announced_;
   std::map<std::string, absl::StatusOr<RemoteCluster>> joins_;
+  Urls join_at_;
   uint64_t former_id_ = 0;
   std::function<void()> on_pause_;
   int pauses_ = 0;
@@ -155,6 +156,20 @@ TEST_F(ClusterWaitTest, ClusterFile_AFounderThatItNoLongerLists_IsAskedOnlyIfItC
   joins_[kM2] = Joined();
   EXPECT_EQ(Start(), "interrupted") << "m2 may be the side from before a recovery";
   port_->callers = {kM2};
+  EXPECT_EQ(Start(), "joins as 201");
+}
+
+TEST_F(ClusterWaitTest, UrlsToJoin_ReplaceTheMembersInTheSettings) {
+  config_.initial_cluster_state = ClusterState::kNew;
+  config_.listed_peers = {kM1, kM2, kM3};
+  join_at_ = *ParseUrlList(kM4);
+  OthersAnnounce(true);
+  running_[kM2] = founded_;
+  joins_[kM2] = Joined();
+  port_->callers = {kM2};
+  EXPECT_EQ(Start(), "interrupted") << "m2 may be the side from before the failover";
+  running_ = {{kM4, founded_}};
+  joins_ = {{kM4, Joined()}};
   EXPECT_EQ(Start(), "joins as 201");
 }
 

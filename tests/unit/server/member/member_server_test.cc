@@ -24,7 +24,7 @@
 #include "net/startup/blocking_loop.h"
 #include "net/startup/grpc_connection.h"
 #include "server/archive/format.h"
-#include "server/recovery/failover/failover_start.h"
+#include "server/recovery/failover/rejoin.h"
 #include "support/free_port.h"
 
 namespace kvd::server {

@@ -1,3 +1,3 @@
 kvd_test(server_start_test
-  SOURCES identity_check_test.cc
+  SOURCES identity_check_test.cc plan_test.cc
   DEPS kvd_server_start)
