@@ -21,7 +21,6 @@
 namespace kvd::server::bootstrap_internal {
 
 // A GET of each path returns the text of --initial-cluster in these states, and 404 in the others.
-// kvd 0.2 knows only kReadyPath, and founds the cluster as soon as all other founders respond on it.
 inline constexpr char kWaitingPath[] = "/members/waiting";  // kWaiting and kReady
 inline constexpr char kReadyPath[] = "/members/forming";    // kReady
 

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/log.h"
-#include "base/mutant.h"
 #include "base/strings.h"
 
 namespace kvd::server::bootstrap_internal {
@@ -94,13 +93,6 @@ absl::StatusOr<Admission> ClusterSearch::JoinAt(const View& view) {
   if (!joined.ok()) return joined.status();
   const Member* own = FindOwn(*joined);
   if (own == nullptr) return absl::UnavailableError("the cluster has not added this member");
-  // kvd 0.2 returns the existing ID if its own view does not show that the member has started.
-  if (used_ids_.contains(own->id) && !KVD_MUTANT("auto_takes_old_id")) {
-    return absl::UnavailableError(
-        base::StrCat(view.url, " offers the existing ID ", base::HexId(own->id),
-                     ", under which this member may have run before; remove it with `kvctl member remove ",
-                     base::HexId(own->id), "`"));
-  }
   const uint64_t local_id = own->id;
   return Admission{*std::move(joined), local_id};
 }

@@ -250,14 +250,6 @@ TEST_F(ClusterWaitTest, WipedFounder_PeerHasAnOldView_WaitsForANewId) {
   EXPECT_EQ(former_id_, founding_id_);
 }
 
-TEST_F(ClusterWaitTest, WipedMember_OlderVersionOffersTheExistingId_TriesTheNextMember) {
-  running_ = {{kM2, founded_}, {kM3, founded_}};
-  joins_[kM2] = founded_;
-  EXPECT_EQ(Start(), "interrupted");
-  joins_[kM3] = Joined();
-  EXPECT_EQ(Start(), "joins as 201");
-}
-
 TEST_F(ClusterWaitTest, AllFoundersWiped_LaterMemberConnects_NeverFound) {
   OthersAnnounce(true);
   on_pause_ = [this] {
