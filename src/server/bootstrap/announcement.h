@@ -1,4 +1,4 @@
-// The peer port of a member that has no data (cluster_wait.h). It tells the other founders
+// The peer port of a member that has no data (cluster_wait.h). It tells the other initial members
 // the state of this one, and notes the running members that connect. Only this folder includes it.
 //
 // Threads: has one of its own. Create and the destructor block briefly. The other methods are thread-safe.
@@ -26,8 +26,8 @@ inline constexpr char kReadyPath[] = "/members/forming";    // kReady
 
 class Announcement final : public Announcer {
  public:
-  // The arguments are those of BootstrapEnvironment::announce. Errors: an address of --listen-peer-urls cannot
-  // be used.
+  // The arguments are those of BootstrapEnvironment::announce. Errors: an address of --listen-peer-urls
+  // cannot be used.
   static absl::StatusOr<std::shared_ptr<Announcement>> Create(const Config& config,
                                                               std::shared_ptr<const net::TlsContext> tls,
                                                               const std::string& cluster,
@@ -49,7 +49,7 @@ class Announcement final : public Announcer {
 
   const uint64_t cluster_id_;  // 0: it notes the members of any cluster
   const bool unix_peers_;      // this member has a peer URL on a Unix domain socket
-  const bool has_own_ca_;      // so each caller is of this cluster, whichever founders its file has
+  const bool has_own_ca_;      // so each caller is of this cluster, whichever initial members its file has
   std::atomic<InitialMemberState> state_{InitialMemberState::kNone};
   mutable base::Mutex mutex_;
   std::set<std::string> callers_ ABSL_GUARDED_BY(mutex_);

@@ -23,8 +23,8 @@ ClusterSearch::ClusterSearch(const Config& config, const Founding& founding,
       skipped_(own_urls_.begin(), own_urls_.end()) {
   for (const auto& [name, urls] : founding.initial_members) {
     for (const std::string& url : ToStrings(urls)) {
-      // A cluster file keeps the founders that have left, because the cluster's ID follows from them. They may still run the
-      // side from before a recovery.
+      // A cluster file keeps the initial members that have left, because the cluster's ID follows from them.
+      // They may still run the side from before a recovery.
       if (name == config.name) {
         skipped_.insert(url);
       } else if (!config.HasClusterFile() || std::ranges::count(config.listed_peers, url) > 0) {

@@ -1,5 +1,5 @@
-// Finds the running cluster of a member without data, and requests a new ID from it (cluster_wait.h). It remembers
-// every member that it has learned of. Only this folder includes it.
+// Finds the running cluster of a member without data, and requests a new ID from it (cluster_wait.h). It
+// remembers every member that it has learned of. Only this folder includes it.
 //
 // Thread-compatible; Survey and Join block. Ownership: borrows the settings and the environment.
 #pragma once
@@ -28,7 +28,7 @@ class ClusterSearch {
 
   // Adds peer URLs at which a member runs or has run.
   void Learn(const std::vector<std::string>& peer_urls);
-  // The learned URLs, except those of the founders that the settings still list as members.
+  // The learned URLs, except those of the initial members that the settings still list as members.
   const std::set<std::string>& unlisted() const { return unlisted_; }
 
   // Why the members that have not responded to the last Survey did not.
@@ -36,9 +36,9 @@ class ClusterSearch {
 
   // Queries all known members, and learns the members that they name. Errors: kCancelled.
   absl::StatusOr<std::vector<View>> Survey();
-  // Requests a new ID from the members of `views`, in turn. Errors: kCancelled; kFailedPrecondition if all of them
-  // refuse because of their settings; kUnavailable if a later attempt can succeed. REQUIRES: `views` is the result
-  // of the last Survey, and is not empty.
+  // Requests a new ID from the members of `views`, in turn. Errors: kCancelled; kFailedPrecondition if all of
+  // them refuse because of their settings; kUnavailable if a later attempt can succeed. REQUIRES: `views` is
+  // the result of the last Survey, and is not empty.
   absl::StatusOr<Admission> Join(const std::vector<View>& views);
 
  private:
@@ -48,7 +48,7 @@ class ClusterSearch {
   const Config& config_;
   const BootstrapEnvironment& environment_;
   const std::vector<std::string> own_urls_;
-  std::set<std::string> listed_;    // of the other founders, unless the cluster file has dropped them
+  std::set<std::string> listed_;    // of the other initial members, unless the cluster file has dropped them
   std::set<std::string> skipped_;   // this member's own, as advertised and as listed
   std::set<std::string> unlisted_;  // never shrinks
   std::string silence_;

@@ -20,8 +20,8 @@ namespace {
 
 constexpr Duration kAsk = std::chrono::seconds(1);
 constexpr Duration kPause = std::chrono::milliseconds(500);
-// For so many pauses all founders must be without data, and no other member may connect. A running member
-// connects twice a second (node/cluster/initial_member_notices.h).
+// For so many pauses all initial members must be without data, and no other member may connect. A running
+// member connects twice a second (node/cluster/initial_member_notices.h).
 constexpr int kQuietRounds = 4;
 constexpr int kRoundsBeforeWarning = 12;
 
@@ -87,7 +87,7 @@ class ClusterWait {
     return absl::OkStatus();
   }
 
-  // Whether nothing shows a cluster with other members than the founders.
+  // Whether nothing shows a cluster with other members than the initial members.
   bool MayFound() const { return founding_.local_id != 0 && !has_left_ && search_.unlisted().empty(); }
 
   void Announce() {
@@ -122,8 +122,8 @@ class ClusterWait {
         " do not respond; if their data are deleted too, restart this member", search_.silence())};
   }
 
-  // A machine without an entry in its cluster file is named by its address. It must not join beside the member that has
-  // a host name for the same address. Returns an obstacle, or nothing.
+  // A machine without an entry in its cluster file is named by its address. It must not join beside the
+  // member that has a host name for the same address. Returns an obstacle, or nothing.
   absl::StatusOr<std::string> DoubtOwnUrl(const std::vector<ClusterSearch::View>& views) const {
     const Urls& own = config_.advertise_peer_urls;
     if (!UsesClusterFile() || own.front().IsUnix() || config_.name != own.front().Hostname()) return "";
@@ -195,7 +195,7 @@ class ClusterWait {
         not_ready = name;
       }
     }
-    // A ready majority can give a new ID to a founder that has crashed before it was ready.
+    // A ready majority can give a new ID to an initial member that has crashed before it was ready.
     const bool in_ready_majority = ready_ && 2 * (others_ready + 1) > founding_.initial_members.size();
     if (!silent.empty() && !in_ready_majority) {
       quiet_rounds_ = 0;
@@ -225,9 +225,9 @@ class ClusterWait {
   const std::string cluster_;  // as announced
   FoundingRecord record_;
   ClusterSearch search_;
-  std::shared_ptr<Announcer> announcer_;  // null unless this member is a founder, or has a cluster file
+  std::shared_ptr<Announcer> announcer_;  // null unless it is an initial member, or has a cluster file
   bool has_left_ = false;
-  // Since this member last had a log, it has seen every other founder without one.
+  // Since this member last had a log, it has seen every other initial member without one.
   bool ready_ = false;
   int quiet_rounds_ = 0;
   std::optional<absl::Status> is_new_;  // asked once, because it may take seconds

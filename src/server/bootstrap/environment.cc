@@ -221,8 +221,8 @@ absl::Status ReadAt(const PeerClient& client, const std::string& url, Duration t
     if (!response.ok() || response->status == 200) return response.status();
     if (response->body.find(ErrorText(Error::kLeaderChanged)) == std::string::npos)
       return absl::UnavailableError(base::StrCat(request.path, ": HTTP status ", response->status));
-    // etcd ends the reads that wait when it has elected a leader. The first election may have had the vote of a
-    // member that is gone since, but only a quorum keeps winning them.
+    // etcd ends the reads that wait when it has elected a leader. The first election may have had the vote of
+    // a member that is gone since, but only a quorum keeps winning them.
     if (attempt == kMostAttempts) return absl::OkStatus();
   }
 }
@@ -281,7 +281,7 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
     return FetchAnnouncement(peers, urls, timeout);
   };
   const std::vector<std::string> own = ToStrings(config.advertise_peer_urls);
-  // A cluster file keeps the founders that have left, because the cluster's ID follows from them.
+  // A cluster file keeps the initial members that have left, because the cluster's ID follows from them.
   const std::set<std::string> listed = config.HasClusterFile()
                                            ? std::set(config.listed_peers.begin(), config.listed_peers.end())
                                            : UrlsInSettings(config);

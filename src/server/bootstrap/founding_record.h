@@ -1,11 +1,12 @@
-// What the data directory tells about the right of a member without a log to found a cluster (cluster_wait.h):
+// What the data directory tells about the right of a member without a log to found a cluster
+// (cluster_wait.h):
 //
 //   member/founding          the member may take its founding ID. Exists only until the member has a log
 //   member.removed/          the member has left a cluster, and never founds one
 //   member.removed/peers     the peer URLs of the other members at that time, one in each line
 //
-// Only this folder includes it. Thread-compatible. Ownership: borrows its arguments. Errors: those of the file
-// system.
+// Only this folder includes it. Thread-compatible. Ownership: borrows its arguments. Errors: those of the
+// file system.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +32,7 @@ class FoundingRecord {
   // Durable when it returns. Writes nothing if there is no record.
   absl::Status Clear();
 
-  // The saved URLs; an empty list if kvd 0.2 has set the data aside. No value if no data are set aside.
+  // The peer URLs in member.removed, which may have none. No value if that directory does not exist.
   absl::StatusOr<std::optional<std::vector<std::string>>> LastPeers() const;
 
  private:

@@ -58,7 +58,8 @@ absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding
   }
   const bool is_known = known != remote.members.end();
   if (is_known && !known->client_urls.empty()) {
-    // A new token replaces a cluster member by member, as in etcd. On the same addresses, only one can have a quorum.
+    // A new token replaces a cluster member by member, as in etcd. On the same addresses, only one can have a
+    // quorum.
     if (!is_same_cluster && known->id != own.id &&
         AddressesOfVoters(remote.members) == AddressesOfVoters(founding.members))
       return absl::OkStatus();
@@ -67,12 +68,14 @@ absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding
         " has already been bootstrapped, and its data directory is empty. Check --data-dir, and that its "
         "disk is mounted. If the data are lost: `",
         RecoverCommand(config, remote.members, known->id), "`, which shows how to start it again");
-    // With its old ID and no data it could vote twice in one term. A cluster with another ID accepts no such vote.
+    // With its old ID and no data it could vote twice in one term. A cluster with another ID accepts no such
+    // vote.
     return is_same_cluster ? absl::FailedPreconditionError(message) : RefusedUnlessSkipped(config, message);
   }
   const bool is_initial_member = is_known && known->id == own.id;
   if (is_initial_member && (is_listed || is_same_cluster)) return absl::OkStatus();
-  // `member add` leaves the name empty. Founders from DNS have none either, but the ID that follows from their URLs.
+  // `member add` leaves the name empty. Initial members from DNS have none either, but the ID that follows
+  // from their URLs.
   if (is_initial_member || (is_known && known->name.empty() && config.discovery_srv.empty())) {
     return RefusedUnlessSkipped(
         config,
@@ -80,7 +83,8 @@ absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding
             "the running cluster has added this member as ", base::HexId(known->id),
             "; start it with --initial-cluster-state=existing, and with all members in --initial-cluster"));
   }
-  // The other founders could be a majority of a second, empty cluster. A successor is alone before its first service.
+  // The other initial members could be a majority of a second, empty cluster. A recovered member is alone
+  // before its first service.
   const bool runs =
       remote.members.size() == 1 ||
       std::ranges::any_of(remote.members, [](const Member& member) { return !member.client_urls.empty(); });

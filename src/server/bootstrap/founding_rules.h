@@ -14,7 +14,8 @@
 
 namespace kvd::server {
 
-// Causes of an error of BootstrapEnvironment::fetch_cluster. Without either, something has responded with an error.
+// Causes of an error of BootstrapEnvironment::fetch_cluster. Without either, something has responded with an
+// error.
 inline constexpr base::Cause kNoMember{"no member"};  // nothing can be reached, or only a member without data
 inline constexpr base::Cause kSilentMember{"silent"};  // the time has run out
 
@@ -25,8 +26,8 @@ std::set<std::string> UrlsInSettings(const Config& member);
 absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding, const RemoteCluster& remote,
                            bool is_listed);
 
-// Whether the member founds a cluster alone, at an address that another cluster may still have for a voter. Such a
-// founder has no member to ask.
+// Whether the member founds a cluster alone, at an address that another cluster may still have for a voter.
+// Such a initial member has no member to ask.
 bool FoundsAloneInReach(const Config& config, const BootstrapResult& founding);
 // Listens on the peer port for half a second, and checks each cluster that calls. REQUIRES: the port is free.
 absl::Status CheckNotCalled(const Config& config, const BootstrapResult& founding,

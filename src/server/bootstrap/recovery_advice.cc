@@ -18,7 +18,7 @@ std::string WalDirFlag(const Config& config) {
   return config.wal_dir.empty() ? "" : " --wal-dir=" + PathWord(config.WalDir());
 }
 
-// As the functions that set data aside take it.
+// As the functions that rename data take it.
 std::string SeparateLogOf(const Config& config) {
   return config.wal_dir.empty() ? "" : config.WalDir();
 }

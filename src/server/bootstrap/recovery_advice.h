@@ -16,7 +16,7 @@ namespace kvd::server {
 bool JoinsWithoutKvctl(const Config& config);
 
 // One line for a shell: "kvctl --endpoints=… member recover m1 --data-dir=…". With a cluster file, and for a
-// member of libkvd, it is the command that moves the data aside.
+// member of libkvd, it is the command that renames the data.
 // `members`: the known members of the cluster; `local_id`: this member's ID, or 0 if it is not known.
 std::string RecoverCommand(const Config& config, const std::vector<Member>& members, uint64_t local_id);
 

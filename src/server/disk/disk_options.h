@@ -34,7 +34,7 @@ struct DiskOptions {
   bool force_new_cluster = false;
   std::vector<std::string> peer_urls;  // that force_new_cluster registers; empty: the member keeps its own
   uint64_t seed = 0;                   // of the ID of the epoch that force_new_cluster begins
-  bool may_drop_v2_data = false;       // otherwise data of etcd's v2 API stop a takeover
+  bool may_drop_v2_data = false;       // otherwise data of etcd's v2 API stop the conversion
   uint64_t block_cache_bytes = 256ull << 20;
   uint64_t list_cache_bytes = 64ull << 20;
   uint64_t latest_cache_bytes = 64ull << 20;  // storage::LatestRecords::Options::most_bytes

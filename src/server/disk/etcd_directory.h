@@ -1,4 +1,4 @@
-// Data directories that etcd wrote. kvd takes over the data of etcd 3.4 to 3.7: it builds its own database
+// Data directories that etcd wrote. kvd converts the data of etcd 3.4 to 3.7: it builds its own database
 // from etcd's, and goes on with etcd's log behind it (MemberDisk::Open).
 //
 //   <data-dir>/member/snap/db                   etcd's database
@@ -6,7 +6,7 @@
 //                                               not put in the place of its own yet
 //   <data-dir>/member/snap/<term>-<index>.snap  the members and the data of the v2 API at one index. etcd 3.4
 //                                               and 3.5 trust this file, and not their database
-//   <data-dir>/member/etcd-before/              where the databases are after the takeover. No start reads
+//   <data-dir>/member/etcd-before/              where the databases are after the conversion. No start reads
 //                                               it. If etcd has run again since, etcd-before-2 has the next
 //
 // Thread-safety: functions of their arguments, called before the member runs. All but MoveEtcdFiles only
@@ -57,7 +57,8 @@ struct EtcdState {
 absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions& options,
                                         const std::string& path, bool has_log);
 
-// Whether the takeover may go on without the data of etcd's v2 API. If so, logs what it drops. `now`: since 1970.
+// Whether the conversion may go on without the data of etcd's v2 API. If so, logs what it drops. `now`: since
+// 1970.
 // Errors: kFailedPrecondition.
 absl::Status CheckV2Data(const DiskOptions& options, const EtcdState& state, base::Nanos now);
 

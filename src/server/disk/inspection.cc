@@ -142,7 +142,8 @@ absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
   return ReadLog(/*salvage=*/false);
 }
 
-// The log from before a restore has the same IDs. If it is still in --wal-dir, its entries would undo the restore.
+// The log from before a restore has the same IDs. If it is still in --wal-dir, its entries would undo the
+// restore.
 absl::Status Inspection::CheckLogOfRestore() const {
   const DiskOptions& options = parts_.options;
   const DataVersion version = found_.version.value_or(DataVersion());
@@ -171,7 +172,8 @@ absl::Status Inspection::FindDatabase() {
   const DiskOptions& options = parts_.options;
   if (!found_.has_database) return UseEtcdDatabase();
   if (!etcd_database_.empty() && !options.may_drop_v2_data) {
-    // etcd may have run after an incomplete takeover. Writes of the v2 API do not always change its database.
+    // etcd may have run after an incomplete conversion. Writes of the v2 API do not always change its
+    // database.
     const absl::StatusOr<EtcdState> etcd = ReadEtcdState(parts_.fs, options, etcd_database_, found_.has_log);
     absl::Status v2 =
         etcd.ok() ? CheckV2Data(options, *etcd, parts_.background.clock().Wall()) : absl::OkStatus();
@@ -181,8 +183,8 @@ absl::Status Inspection::FindDatabase() {
       parts_.databases.OpenOnTrial(parts_.databases.active());
   if (!store.ok()) return store.status();
   if (!etcd_database_.empty()) {
-    // Either an earlier start has taken over etcd's data, and ended before it moved the files away. Or etcd has
-    // run here since then.
+    // Either an earlier start has converted etcd's data, and ended before it moved the files away. Or etcd
+    // has run here since then.
     const absl::StatusOr<raft::Index> index = EtcdAppliedIndex(parts_.fs, etcd_database_);
     if (index.ok() && *index > (*store)->applied().index) return UseEtcdDatabase();
     const std::string before = base::JoinPath(options.member_dir, file_name::kEtcdBefore);
@@ -289,7 +291,7 @@ absl::Status Inspection::FindMarker(bool salvage) {
 absl::Status Inspection::ReadLog(bool salvage) {
   const DiskOptions& options = parts_.options;
   if (absl::Status marker = FindMarker(salvage); !marker.ok()) return marker;
-  // A forced cluster and a takeover examine all entries.
+  // A forced cluster and a conversion of etcd's data examine all entries.
   if (!options.force_new_cluster && !found_.etcd.has_value())
     found_.log_limit = {parts_.log_memory_bytes, found_.applied.index};
   absl::StatusOr<wal::Contents> log =
@@ -301,8 +303,8 @@ absl::Status Inspection::ReadLog(bool salvage) {
                                             " is incomplete, and the log in ", options.wal_dir,
                                             " begins with a backup, whose data it does not hold"));
   }
-  // The database has applied what the log lacks. In a copy the log was copied first. etcd may write its database
-  // first. A forced cluster has no other members that rely on the log.
+  // The database has applied what the log lacks. In a copy the log was copied first. etcd may write its
+  // database first. A forced cluster has no other members that rely on the log.
   const bool may_skip =
       is_copy_ || options.force_new_cluster || (found_.etcd.has_value() && found_.etcd->ahead_of_log);
   const raft::Index end = found_.log.entries.empty() ? found_.from.index : found_.log.entries.back().index;

@@ -9,8 +9,8 @@
 // Offline tools use this library without a running member: Read opens a directory, snapshot_file.h reads and
 // writes snapshots.
 //
-// Thread-safety: Inspect, Create, Open and Read before the member runs; the rest on any thread, unless a part says
-// otherwise.
+// Thread-safety: Inspect, Create, Open and Read before the member runs; the rest on any thread, unless a part
+// says otherwise.
 #pragma once
 
 #include <cstdint>
@@ -76,8 +76,8 @@ class MemberDisk {
     kNone,      // the database is missing or damaged, and another member has to send one
   };
 
-  // What an offline tool reads. While this object lives, no member can start on the directory. It must be destroyed
-  // before the MemberDisk.
+  // What an offline tool reads. While this object lives, no member can start on the directory. It must be
+  // destroyed before the MemberDisk.
   struct Contents {
     std::shared_ptr<Inspection> inspection;  // holds the locks
     uint64_t member_id = 0;
@@ -109,13 +109,14 @@ class MemberDisk {
   // with the entries that add them, which are the same on each of them. Empty for a member that joins a
   // cluster. Errors: kUnavailable and kAlreadyExists if another process has made a member here.
   absl::StatusOr<State> Create(uint64_t member_id, uint64_t cluster_id, std::vector<Member> first_members);
-  // Makes all checks of Open, and changes nothing. Keeps the directory locked. Returns the state without its `wal`
-  // and `store`; it is valid until Open. Errors: kDataLoss, with the part that is missing or damaged;
-  // kFailedPrecondition for data of a later program, while etcd runs, and if the member cannot force a new cluster;
-  // kUnavailable while another process uses the directory; those of the log (wal.h) and of the store.
+  // Makes all checks of Open, and changes nothing. Keeps the directory locked. Returns the state without its
+  // `wal` and `store`; it is valid until Open. Errors: kDataLoss, with the part that is missing or damaged;
+  // kFailedPrecondition for data of a later program, while etcd runs, and if the member cannot force a new
+  // cluster; kUnavailable while another process uses the directory; those of the log (wal.h) and of the
+  // store.
   absl::StatusOr<const State*> Inspect();
-  // After Inspect: the store, to be read until Open. For the data of etcd this builds a database, which is removed
-  // again if Open does not follow.
+  // After Inspect: the store, to be read until Open. For the data of etcd this builds a database, which is
+  // removed again if Open does not follow.
   absl::StatusOr<const storage::Store*> InspectStore();
   // After Inspect, with force_new_cluster: Open also appends an entry with these data.
   void AddForcedEntry(std::string data);
@@ -123,8 +124,9 @@ class MemberDisk {
   // its epoch.
   void ForceEpochAfter(std::optional<uint64_t> epoch) { forced_after_ = epoch; }
   // Opens the directory, and repairs it where that loses nothing: a missing database is built again if the
-  // log holds all entries from the first one on. If etcd has written the directory, takes over its data.
-  // Calls Inspect if the caller has not. Errors: those of Inspect, after which nothing has changed; those of writing.
+  // log holds all entries from the first one on. If etcd has written the directory, converts its data.
+  // Calls Inspect if the caller has not. Errors: those of Inspect, after which nothing has changed; those of
+  // writing.
   absl::StatusOr<State> Open();
   // After Create or Open: holds the directories that exist, and the lock of the log (base::FileSystem::Hold).
   // They cannot be removed through the file system afterwards.
@@ -133,9 +135,9 @@ class MemberDisk {
   bool has_etcd_files() const { return etcd_lock_ != nullptr; }
   // After Open, once nothing else can end the start: moves the files of an etcd to member/etcd-before/.
   absl::Status MoveEtcdFilesAway();
-  // Opens the directory of a member that does not run, and changes nothing. Accepts what Inspect accepts, and a
-  // directory without its log. `salvage`: also one that lacks entries or a received snapshot. Errors: those of
-  // Inspect; kNotFound.
+  // Opens the directory of a member that does not run, and changes nothing. Accepts what Inspect accepts, and
+  // a directory without its log. `salvage`: also one that lacks entries or a received snapshot. Errors: those
+  // of Inspect; kNotFound.
   absl::StatusOr<Contents> Read(bool salvage = false);
 
   // --- While the member runs ---

@@ -71,7 +71,8 @@ class ReceivedSnapshots {
   // Finds the database of a snapshot that the log has a marker for, as an earlier process left it. False if
   // there is none. Its store is on trial (storage::Store::EndTrial).
   absl::StatusOr<bool> Recover(const raft::SnapshotMeta& meta);
-  // For a start that examines the store before it calls Activate, which then returns no store. REQUIRES: as Activate.
+  // For a start that examines the store before it calls Activate, which then returns no store. REQUIRES: as
+  // Activate.
   std::unique_ptr<storage::Store> TakeStore(const raft::SnapshotMeta& meta);
   // The start does not call Activate. The files stay.
   void Forget(const raft::SnapshotMeta& meta);

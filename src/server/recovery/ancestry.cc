@@ -186,7 +186,7 @@ Ancestry AncestryInArchive(const std::vector<const archive::Timeline*>& timeline
 
 void AddOwnRecord(const FailoverRecord& record, Ancestry& ancestry) {
   ancestry.Add(record);
-  // A recovery that has not taken effect, or has given way, has superseded no member.
+  // A recovery that has not taken effect, or has shut down, has superseded no member.
   if (AwaitsFirstService(record) || PhaseOf(record) == FailoverPhase::kCancelled || record.is_newer_history())
     ancestry.epochs.merge(std::exchange(ancestry.superseded, {}));
 }

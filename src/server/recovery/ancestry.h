@@ -1,5 +1,5 @@
-// What backups, archives and data directories show of the earlier histories of a cluster. A recovery begins beyond all
-// of it (decision 48).
+// What backups, archives and data directories show of the earlier epochs of a cluster. A recovery begins
+// beyond all of it (decision 48).
 //
 // Thread-safety: values, and functions of their arguments. They block, and change no file.
 #pragma once
@@ -37,7 +37,7 @@ struct Ancestry {
   bool is_elsewhere = false;             // likewise
   std::set<std::string> home_urls = {};  // likewise, but also without is_elsewhere
   bool has_lost_id = false;     // no fact shows the ID of the member's own cluster; Add leaves it alone
-  kvdpb::Standing source = {};  // history and record of the backup that is restored; Add leaves it alone
+  kvdpb::Standing source = {};  // epoch and record of the backup that is restored; Add leaves it alone
 };
 
 bool HasAuthOn(const storage::Store& store);
@@ -54,11 +54,12 @@ struct BackupFacts {
 // Errors: kDataLoss if the file is not an intact database; I/O errors.
 absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup);
 
-// The histories of this cluster, and the highest revision of all clusters. Leaves out a history with a rival, which may be
-// another cluster with the same ID.
+// The epochs of this cluster, and the highest revision of all clusters. Leaves out an epoch with a rival,
+// which may be another cluster with the same ID.
 Ancestry AncestryInArchive(const std::vector<const archive::Timeline*>& timelines, uint64_t cluster_id);
 
-// A stopped member, after all entries of its log. An entry that is not known to be committed may have been acknowledged.
+// A stopped member, after all entries of its log. An entry that is not known to be committed may have been
+// acknowledged.
 struct MemberFacts {
   std::string member_dir;
   Ancestry ancestry;
@@ -73,13 +74,13 @@ struct MemberFacts {
   bool is_superseded = false;  // and knows it
   absl::Status failure;        // why a part of the data cannot be read; the member may then have had more
 };
-// What the file member/failover adds to the past of its member.
+// What the file member/failover adds to the ancestry of its member.
 void AddOwnRecord(const FailoverRecord& record, Ancestry& ancestry);
-// Nothing if there are no data, or only data of a restore that has never served. Holds the member's locks meanwhile:
-// `failure` is kUnavailable while the member runs.
+// Nothing if there are no data, or only data of a restore that has never served. Holds the member's locks
+// meanwhile: `failure` is kUnavailable while the member runs.
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
                                            const RecoveryExecutors& executors);
-// The data on which the member of this directory has last served. They may have been set aside for any
+// The data on which the member of this directory has last served. They may have been renamed for any
 // reason (membership/renamed_data/renames.h). Except in the library, the process logs only errors meanwhile.
 std::optional<MemberFacts> ReadLastData(const OldData& old, const Config& settings);
 

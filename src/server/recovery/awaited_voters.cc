@@ -17,8 +17,8 @@ bool AwaitedVoters::JoinsByItself() const {
   return config_.library.is_open || config_.initial_cluster_state == ClusterState::kAuto;
 }
 
-// Settings may list machines that have left, and `join` need not list all. Fewer than three voters before a recovery may
-// be the rest of an earlier one.
+// Settings may list machines that have left, and `join` need not list all. Fewer than three voters before a
+// recovery may be the rest of an earlier one.
 size_t AwaitedVoters::InSettings(const std::vector<Member>& members, size_t had) const {
   if (config_.library.is_open) return had >= 3 ? had : config_.library.join.size() + 1;
   const auto is_no_replica = [&members](const std::string& url) {

@@ -90,7 +90,8 @@ void Apply(const failover_event::Confirmed&, FailoverRecord& record) {
   record.clear_old_urls();
 }
 
-// Whether `own` was a survivor in the failover with this record, and has no later write. It then joins by itself.
+// Whether `own` was a survivor in the failover with this record, and has no later write. It then joins by
+// itself.
 bool Rejoins(const kvdpb::Standing& own, const Succession& theirs) {
   const auto kept = std::ranges::find(theirs.ancestors(), own.history(), &kvdpb::Stretch::history);
   return theirs.survivors_history() == own.history() && Intersect(theirs.survivor_urls(), own.peer_urls()) &&
@@ -147,7 +148,8 @@ bool AwaitsFirstService(const FailoverRecord& record) {
   return PhaseOf(record) == kChosen || PhaseOf(record) == kUnserved;
 }
 
-// A record that kvd 0.5 has written when it was superseded names this member as the former one, and has no standing.
+// A record that kvd 0.5 has written when it was superseded names this member as the former one, and has no
+// status message.
 bool WasRecovered(const FailoverRecord& record) {
   if (PhaseOf(record) != kStopped && PhaseOf(record) != kRejoining) return PhaseOf(record) != kOrdinary;
   return record.is_restored() || (record.has_standing() && record.former_size() > 0);

@@ -1,10 +1,10 @@
 // The file member/failover: the part of this member in a recovery (decision 48). Only After changes a record.
 //
-//   kOrdinary --Chosen--> kChosen --Opened--> kUnserved --Confirmed--> kSuccessor
-//   kOrdinary --Restored--> kUnserved, or kSuccessor for a restore on each machine
+//   kOrdinary --Chosen--> kChosen --Opened--> kUnserved --Confirmed--> kRecovered
+//   kOrdinary --Restored--> kUnserved, or kRecovered for a restore on each machine
 //   kChosen --QuorumFound--> the phase before, or kCancelled once the data have no other member
 //   kUnserved --QuorumFound, ShutDown--> kCancelled
-//   kOrdinary, kSuccessor --ShutDown--> kStopped or kRejoining --Rejoined--> kStopped
+//   kOrdinary, kRecovered --ShutDown--> kStopped or kRejoining --Rejoined--> kStopped
 //   kStopped, kRejoining --Forced--> kOrdinary
 //
 // Chosen leads from each phase to kChosen. Other events leave the phase as it is.
@@ -28,25 +28,25 @@ namespace kvd::server {
 
 enum class FailoverPhase {
   kOrdinary,
-  kChosen,     // the next start begins a new history with the data of this member
-  kUnserved,   // that history has begun, but the old cluster may still have a quorum
+  kChosen,     // the next start begins a new epoch with the data of this member
+  kUnserved,   // that epoch has begun, but the old cluster may still have a quorum
   kRecovered,  // it has served
-  kCancelled,  // it has given way before it served
-  kStopped,    // the member has given way, and does not start
-  kRejoining,  // the same, but it sets its data aside and joins the successor
+  kCancelled,  // it has shut down before it served
+  kStopped,    // the member has shut down, and does not start
+  kRejoining,  // the same, but it renames its data and joins the recovered member
 };
 FailoverPhase PhaseOf(const FailoverRecord& record);
 bool HasShutDown(const FailoverRecord& record);
 // In kChosen and kUnserved.
 bool AwaitsFirstService(const FailoverRecord& record);
-// Whether the data come from a recovery or a restore of this member, also if it has given way since.
+// Whether the data come from a recovery or a restore of this member, even if it has shut down since.
 bool WasRecovered(const FailoverRecord& record);
 
 namespace failover_event {
 
-// An operator wants the member `own_id` to take over from the other `members`.
+// An operator wants the member `own_id` to go on without the other `members`.
 struct Chosen {
-  kvdpb::Standing own;  // with the revision that is known to be committed in its history, or 0
+  kvdpb::Standing own;  // with the revision that is known to be committed in its epoch, or 0
   std::vector<Member> members;
   uint64_t own_id = 0;
   std::set<uint64_t> survivors = {};  // the members that have no write which this member lacks
@@ -93,7 +93,8 @@ FailoverRecord After(FailoverRecord record, const FailoverEvent& event);
 // Why a member with this record exits, and what only its data have.
 std::string FailoverMessage(const FailoverRecord& record);
 
-// Returns an empty record if the file does not exist. Errors: kDataLoss if it cannot be parsed; file system errors.
+// Returns an empty record if the file does not exist. Errors: kDataLoss if it cannot be parsed; file system
+// errors.
 absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir);
 // Fails only with an error that can pass, and returns an empty record after the others. A start without
 // --force-new-cluster reports those.

@@ -1,4 +1,4 @@
-// Compares the lists of URLs or histories in the records of a recovery. Thread-safety: a pure function.
+// Compares the lists of URLs or epochs in the records of a recovery. Thread-safety: a pure function.
 #pragma once
 
 #include <algorithm>

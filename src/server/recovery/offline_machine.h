@@ -43,8 +43,8 @@ class OfflineMachine {
     store_->SetLeaseBinder(&lessor_.binder());
   }
 
-  // Returns when the last task has ended, which may still use the parts. The applier posts further tasks until
-  // it has applied all entries that it was given, also if the recovery has failed.
+  // Returns when the last task has ended, which may still use the parts. The applier posts further tasks
+  // until it has applied all entries that it was given, also if the recovery has failed.
   ~OfflineMachine() {
     Finish();
     base::Notification ended;

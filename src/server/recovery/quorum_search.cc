@@ -37,7 +37,7 @@ absl::StatusOr<bool> HasQuorumAt(const std::string& url, const Config& member, u
 absl::Status CheckIsLost(const std::string& url, const absl::Status& error, const Config& member,
                          const std::vector<Member>& members, const std::vector<std::string>& given_up) {
   const bool is_embedded = member.library.is_embedded;
-  // A program has no operator who could stop a member that hangs. That member gives way when it wakes up.
+  // A program has no operator who could stop a member that hangs. That member shuts down when it wakes up.
   if (kNoMember.Of(error) || (is_embedded && kSilentMember.Of(error)) ||
       IsSkipped(member, StartCheck::kLeader))
     return absl::OkStatus();

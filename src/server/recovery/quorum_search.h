@@ -20,15 +20,16 @@ namespace kvd::server {
 // The peer URLs at which the cluster from before the recovery in this record may still run.
 std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& record);
 
-// The first of these peer URLs at which a member of the cluster confirms a quorum; empty if there is none. At an address
-// that a library member joins, any cluster counts. Errors: kCancelled.
+// The first of these peer URLs at which a member of the cluster confirms a quorum; empty if there is none. At
+// an address that a library member joins, any cluster counts. Errors: kCancelled.
 absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id,
                                        const std::set<std::string>& urls,
                                        const BootstrapEnvironment& environment);
 
-// Asks at all URLs of `past`. As for `kvctl failover`, a member that accepts a connection and gives no state may be part
-// of a quorum. That applies to the last known `members` and to those in the settings, unless `given_up` has their name or
-// URL, or is nothing. Errors: kFailedPrecondition; errors of the peer TLS and of `go_on`.
+// Asks at all URLs of `ancestry`. As for `kvctl failover`, a member that accepts a connection and gives no
+// state may be part of a quorum. That applies to the last known `members` and to those in the settings,
+// unless `given_up` has their name or URL, or is nothing. Errors: kFailedPrecondition; errors of the peer TLS
+// and of `go_on`.
 absl::Status CheckNoQuorum(const Config& member, const Ancestry& ancestry, const std::vector<Member>& members,
                            const std::optional<std::vector<std::string>>& given_up, GoOn go_on);
 

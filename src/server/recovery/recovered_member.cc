@@ -16,11 +16,12 @@
 namespace kvd::server {
 namespace {
 
-// A past that is ahead of the clock by less comes from a recovery just before, and not from a wrong clock.
+// A revision or a term that is ahead of the clock by less comes from a recovery just before, and not from a
+// wrong clock.
 constexpr int kSecondsOfRecentPast = 60;
 
-// The ID of a founder follows from its URL, and a backup has the IDs of all members that there have been. Today's
-// settings may name more members than the founders. Returns 0 if no founder is found.
+// The ID of an initial member follows from its URL, and a backup has the IDs of all members that there have
+// been. Today's settings may name more members than the initial members. Returns 0 if it finds none of them.
 uint64_t IdOfInitialMembers(const Config& member, const Ancestry& ancestry, const BackupFacts& source) {
   std::set<std::vector<std::string>> candidates = {{base::StrCat(kNoUrl, "peers")}};
   for (const std::string& url : ancestry.peer_urls) candidates.insert({url});
@@ -51,9 +52,9 @@ std::set<std::string> KnownUrls(const Config& member, const Evidence& evidence) 
   return known;
 }
 
-// Whether the data show that the recovery is made on a machine of their cluster. A spare machine may have the data of an
-// unrelated one. A machine that the source has dropped counts only if it still has data of the cluster. The data of a
-// rehearsal do not count.
+// Whether the data show that the recovery is made on a machine of their cluster. A spare machine may have the
+// data of an unrelated one. A machine that the source has dropped counts only if it still has data of the
+// cluster. The data of a rehearsal do not count.
 bool IsAtHome(const std::vector<std::string>& own_urls, const Evidence& evidence, bool is_own_source) {
   Ancestry source = evidence.source.ancestry, old = evidence.old_data;
   if (!is_own_source) return Intersect(own_urls, old.peer_urls);
@@ -197,7 +198,7 @@ Succession SuccessionOfFailover(const Ancestry& ancestry, const FailoverRecord& 
   return succession;
 }
 
-// A large margin beyond the clock would put this history ahead of a later recovery that does not know it.
+// A large margin beyond the clock would put this epoch ahead of a later recovery that does not know it.
 absl::StatusOr<int64_t> RevisionAfter(int64_t highest, archive::WallTime now) {
   const int64_t by_clock = archive::RevisionByClock(highest, now);
   if (by_clock > 0 && highest < by_clock + kSecondsOfRecentPast * archive::kRevisionsPerSecond)
@@ -220,7 +221,8 @@ RestoredIdentity RecoveredIdentity(const Config& member, const Ancestry& ancestr
   Member own;
   own.name = member.name;
   own.peer_urls = ToStrings(member.advertise_peer_urls);
-  // With the ID of a founder, members of a later restore on each machine would take it for one of them.
+  // With the ID of an initial member, members of a later restore on each machine would take it for one of
+  // them.
   own.id = base::Random(seed).Split("member").Between(1, INT64_MAX);
   return {own.id, ancestry.cluster_id, {own}, member.HasClusterFile()};
 }
@@ -237,7 +239,7 @@ absl::StatusOr<FirstState> FirstStateOfRecoveredMember(const Ancestry& ancestry,
   Ancestry claimed = ancestry;
   std::set<uint64_t> originals;
   if (is_copy) {
-    // It passes on the claims of recoveries, unless its own data are of one of their histories.
+    // It passes on the claims of recoveries, unless its own data are of one of their epochs.
     std::swap(originals, claimed.epochs);
     claimed.superseded.erase(ancestry.source.history());
     std::erase_if(originals, [&claimed](uint64_t epoch) { return claimed.superseded.contains(epoch); });

@@ -61,7 +61,7 @@ bool AreRivals(const Standing& own, const Standing& other) {
 }
 
 // A store of the first generation has begun empty, as on a machine that has lost its disk. It must not keep
-// the data down. If a record lists the other history, both have to run, so that MustShutDown decides.
+// the data down. If a record lists the other epoch, both have to run, so that MustShutDown decides.
 bool BarsStart(const Standing& own, const Standing& other) {
   return own.history() != other.history() && GenerationOf(other.history()) > 1 && other.has_leader() &&
          !other.is_tentative() && AreRelated(own, other) && !Supersedes(own.succession(), other.history()) &&

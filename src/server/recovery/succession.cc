@@ -55,7 +55,8 @@ void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
   }
 }
 
-// A forced copy inherits the record of the history that it continues, so its stretch includes the writes of that one.
+// A forced copy inherits the record of the epoch that it continues, so its stretch includes the writes of
+// that one.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
   const Succession& succession = member.succession();
   const int dropped = std::max(succession.ancestors_size() + 1 - kMostEpochs, 0);
@@ -76,7 +77,7 @@ std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Sta
     const auto their = std::ranges::find(theirs, epoch, &kvdpb::Stretch::history);
     if (epoch == 0 || their == theirs.end()) continue;
     const int64_t parted = std::min(our->committed(), their->committed());
-    // Restored data name the history of their backup for a while, with a revision that it has never had.
+    // Restored data name the epoch of their backup for a while, with a revision that it has never had.
     if (parted == 0 || their->committed() - our->last() > archive::kRaiseStep / 2) break;
     return WritesIn({our, ours.end()}, parted);
   }

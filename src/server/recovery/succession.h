@@ -1,5 +1,5 @@
-// The record of a cluster's recoveries, which is in the database of each member: whom they have superseded, and where the
-// data come from (decision 48).
+// The record of a cluster's recoveries, which is in the database of each member: whom they have superseded,
+// and where the data come from (decision 48).
 //
 // Thread-safety: functions of their arguments. SuccessionIn blocks.
 #pragma once
@@ -20,7 +20,7 @@ namespace kvd::server {
 using kvdpb::FailoverRecord;
 using kvdpb::Succession;
 
-// Each notice carries the histories of a record, and a program may restore its store at every start.
+// Each notice carries the epochs of a record, and a program may restore its store at every start.
 inline constexpr int kMostEpochs = 100;
 
 // Empty if the store has none, or has that of another cluster.
@@ -31,11 +31,11 @@ bool Supersedes(const Succession& succession, uint64_t epoch);
 // Adds the former members of the failovers in this record.
 void AddFormerMembers(const FailoverRecord& record, Succession& succession);
 
-// The histories in which the data of this member were written, the oldest first. The last one is its own.
+// The epochs in which the data of this member were written, the oldest first. The last one is its own.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member);
 
-// An upper bound for the revisions that `own` has written since the data of both were equal. The jump of a recovery does
-// not count. Nothing if the lineages do not show it.
+// An upper bound for the revisions that `own` has written since the data of both were equal. The jump of a
+// recovery does not count. Nothing if the lineages do not show it.
 std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Standing& other);
 
 }  // namespace kvd::server

@@ -1,7 +1,7 @@
 // The certificates and keys of a member.
 //
-// Thread-safety: functions of their arguments; they read files. Errors: kInvalidArgument, with the setting that is
-// wrong; those of the file system.
+// Thread-safety: functions of their arguments; they read files. Errors: kInvalidArgument, with the setting
+// that is wrong; those of the file system.
 #pragma once
 
 #include <memory>
@@ -21,8 +21,8 @@ struct Credentials {
   std::unique_ptr<JwtTokens> jwt;  // null: tokens are simple ones
 };
 
-// Reads all files and writes none. Checks that missing certificates of --auto-tls can be created. The clock must
-// outlive the result.
+// Reads all files and writes none. Checks that missing certificates of --auto-tls can be created. The clock
+// must outlive the result.
 absl::StatusOr<Credentials> LoadCredentials(const Config& config, base::Clock& clock);
 
 // Creates the missing certificates of --auto-tls and --peer-auto-tls, and loads them.

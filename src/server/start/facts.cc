@@ -108,8 +108,8 @@ absl::Status CheckNoMemberRuns(const Config& config, base::FileSystem& fs) {
   return absl::OkStatus();
 }
 
-// A recovery also leaves one member, which keeps the options of its cluster. The file of the peers is missing or old
-// after a short run, so the data decide.
+// A recovery also leaves one member, which keeps the options of its cluster. The file of the peers is missing
+// or old after a short run, so the data decide.
 bool IsAloneSinceFounding(const Config& config) {
   base::FileSystem& fs = base::PosixFileSystem();
   const auto version = ReadDataVersion(fs, config.MemberDir()).value_or(std::nullopt);

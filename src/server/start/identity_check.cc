@@ -127,8 +127,8 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
   if (is_forced && owner->name == config.name) return absl::OkStatus();
 
   absl::Status fits;
-  // The list may be out of date, and the cluster refuses an address that is still taken. Without `cluster`, the name of a
-  // member of the library is its address, and so tells nothing.
+  // The list may be out of date, and the cluster refuses an address that is still taken. Without `cluster`,
+  // the name of a member of the library is its address, and so tells nothing.
   const bool may_have_moved =
       RegistersPeerUrls(config, members) && (config.library.is_open || owner->name == config.name);
   if (std::any_of(members.begin(), members.end(), is_advertised)) {
@@ -150,7 +150,7 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
 absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const std::vector<Member>& members,
                             const BootstrapEnvironment& environment) {
   const auto owner = std::ranges::find(members, own.member_id, &Member::id);
-  // A store without a peer port meets nobody.
+  // A store without a peer port reaches no other member.
   if (owner == members.end() || HasAnyUrl(*owner, config.advertise_peer_urls) ||
       config.listen_peer_urls.empty())
     return absl::OkStatus();

@@ -13,9 +13,9 @@ namespace kvd::server {
 absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
                            const std::vector<Member>& members, bool is_forced = false);
 
-// For a start at other peer URLs than the cluster knows: checks that the member `own` does not run at the known
-// ones, because a clone of its disk would get its streams. Errors: kFailedPrecondition, unless the check is
-// skipped; kCancelled.
+// For a start at other peer URLs than the cluster knows: checks that the member `own` does not run at the
+// known ones, because a clone of its disk would get its streams. Errors: kFailedPrecondition, unless the
+// check is skipped; kCancelled.
 absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const std::vector<Member>& members,
                             const BootstrapEnvironment& environment);
 

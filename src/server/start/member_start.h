@@ -40,14 +40,15 @@ class MemberStart {
   // Before Run.
   void Simulate(Simulation simulation) { simulation_ = std::move(simulation); }
 
-  // Checks the machine, inspects the data, asks the others, decides, and opens the data. It may wait for others.
+  // Checks the machine, inspects the data, asks the others, decides, and opens the data. It may wait for
+  // others.
   absl::StatusOr<Opened> Run();
   // Call it once nothing else can end the start. It keeps what Run has created, clears the marks of earlier
   // runs, and moves the files of an etcd away.
   absl::Status Finish();
 
-  // For --check-config, in place of Run: whether the data are intact and this member's, or, if there are none,
-  // whether the settings let the member found or join a cluster. Asks no other member.
+  // For --check-config, in place of Run: whether the data are intact and this member's, or, if there are
+  // none, whether the settings let the member found or join a cluster. Asks no other member.
   absl::Status CheckAlone();
   ReservedPorts& ports() { return ports_; }
   StartKind kind() const { return plan_.kind; }  // after Run

@@ -11,10 +11,10 @@
 
 namespace kvd::server {
 
-// The data directory, the directory of the log, the files in both, and the audit log.
+// Checks the data directory, the directory of the log, the files in both, and the audit log.
 absl::Status CheckPaths(const Config& config);
 
-// A file of --log-outputs, whose directories are created if they are missing.
+// Checks a file of --log-outputs. Its directories may be missing, because the log creates them.
 absl::Status CheckLogFile(const std::string& file);
 
 // Whether `file` can be created once the data directory exists. The error does not name the path.

@@ -45,8 +45,8 @@ absl::StatusOr<MemberHash> AskForHash(const Config& config, uint64_t cluster_id,
   return last;
 }
 
-// The feature gate InitialCorruptCheck. As in etcd, a member that does not respond, or has compacted to another
-// revision, only causes a warning.
+// The feature gate InitialCorruptCheck. As in etcd, a member that does not respond, or has compacted to
+// another revision, only causes a warning.
 absl::Status CompareWithPeers(const Config& config, const StartFacts& facts, const storage::Store& store,
                               const HashRequests& requests) {
   if (!config.features.initial_corrupt_check) return absl::OkStatus();

@@ -1,5 +1,5 @@
-// The addresses on which a member is going to listen. It reserves them before it reads its data directory, and
-// releases them right before it listens.
+// The addresses on which a member is going to listen. It reserves them before it reads its data directory,
+// and releases them right before it listens.
 //
 // Thread-compatible. Ownership: borrows the settings. Errors: those of net/port_reservation.h, with the URL.
 #pragma once

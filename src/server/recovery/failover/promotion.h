@@ -1,4 +1,5 @@
-// Makes the chosen member of a failover the only voter of a new cluster epoch, in its next start (decision 48).
+// Makes the chosen member of a failover the only voter of a new cluster epoch, in its next start (decision
+// 48).
 //
 // Thread-safety: functions of their arguments. They block, and are called before the member runs.
 #pragma once

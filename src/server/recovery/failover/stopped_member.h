@@ -14,12 +14,12 @@
 namespace kvd::server {
 
 struct StoppedFailover {
-  bool takes_back = false;                 // the member has given way to another side
+  bool takes_back = false;                 // the member has shut down for another side
   std::vector<std::string> given_up = {};  // as for CheckNoQuorum
 };
-// Lets the next start of a stopped member take over, as `kvctl failover` does for a running one. Returns the last revision
-// of its data. Errors: kUnavailable if it runs; kFailedPrecondition if it cannot take over; errors of CheckNoQuorum, and of
-// reading its data.
+// Lets the next start of a stopped member promote it, as `kvctl failover` does for a running one. Returns the
+// last revision of its data. Errors: kUnavailable if it runs; kFailedPrecondition if it cannot be promoted;
+// errors of CheckNoQuorum, and of reading its data.
 absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailover& failover, GoOn go_on);
 
 }  // namespace kvd::server

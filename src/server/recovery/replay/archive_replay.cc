@@ -80,7 +80,7 @@ absl::Status ExpectStoreHashes(RecoveryPlanner& planner, const RecoveryPlan& pla
   return absl::OkStatus();
 }
 
-// Applies the entries behind the base until the end of the plan. Returns their number.
+// Applies the entries behind the base backup until the end of the plan. Returns their number.
 absl::StatusOr<uint64_t> ApplyEntries(RecoveryPlanner& planner, const RecoveryPlan& plan,
                                       const RecoveryOptions& options, OfflineMachine& machine,
                                       ReplayCheck& check, GoOn go_on) {

@@ -1,6 +1,7 @@
-// Builds the state of an earlier moment from an archive (server/archive): opens the base as the database of a
-// member, and applies the entries behind it with the code of a running member (replica/applier.h). The result is
-// a backup, which recovery/restore/restored_member.h turns into a new member.
+// Builds the state of an earlier moment from an archive (server/archive): opens the base backup as the
+// database of a member, and applies the entries behind it with the code of a running member
+// (replica/applier.h). The result is a backup, which recovery/restore/restored_member.h turns into a new
+// member.
 //
 // Thread-safety: a function of its arguments. It takes long.
 #pragma once
@@ -38,14 +39,14 @@ struct RecoveryFiles {
 class ReplayObserver {
  public:
   virtual ~ReplayObserver() = default;
-  // The store before the first entry, and after the last one. An error ends the replay. Recover may begin again
-  // with another base.
+  // The store before the first entry, and after the last one. An error ends the replay. Recover may begin
+  // again with another base backup.
   virtual absl::Status OnBase(const storage::Store& /*store*/) { return absl::OkStatus(); }
   virtual absl::Status OnEnd(const storage::Store& /*store*/) { return absl::OkStatus(); }
-  // The marks of the base and of the segments, in the order of the files.
+  // The marks of the base backup and of the segments, in the order of the files.
   virtual void OnMark(const archive::Mark& /*mark*/) {}
-  // Each put and deletion. Unlike the others it is called on the apply executor, possibly during OnMark. `user`:
-  // empty for a write without authentication.
+  // Each put and deletion. Unlike the others it is called on the apply executor, possibly during OnMark.
+  // `user`: empty for a write without authentication.
   virtual void OnChange(const storage::Event& /*event*/, std::string_view /*user*/) {}
 };
 
@@ -71,8 +72,8 @@ absl::StatusOr<Recovered> Replay(archive::RecoveryPlanner& planner, const archiv
                                  const RecoveryOptions& options, const RecoveryFiles& files,
                                  const RecoveryExecutors& executors, GoOn go_on);
 
-// Plans and replays. After a damaged file it plans again, since an earlier base or the segment of another
-// writer may lead to the same state. Errors: those of the planner and of Replay.
+// Plans and replays. After a damaged file it plans again, since an earlier base backup or the segment of
+// another writer may lead to the same state. Errors: those of the planner and of Replay.
 absl::StatusOr<Recovered> Recover(archive::RecoveryPlanner& planner, const archive::Wanted& wanted,
                                   const RecoveryOptions& options, const RecoveryFiles& files,
                                   const RecoveryExecutors& executors, GoOn go_on);

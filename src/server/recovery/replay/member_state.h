@@ -1,7 +1,7 @@
 // The state and the revision that one member gets from an archive.
 //
-// If the other members have been restored and run, the archive has changed since their restore: its newest state
-// is now theirs. A member for which they wait is restored from the archive as they found it.
+// If the other members have been restored and run, the archive has changed since their restore: its newest
+// state is now theirs. A member for which they wait is restored from the archive as they found it.
 //
 // Thread-safety: functions of their arguments.
 #pragma once
@@ -22,14 +22,14 @@ struct MemberState {
   archive::RaiseChoice raise;
 };
 
-// The plan that RecoverForMember tries first. It shows a wrong request before anything is written. `awaiting`:
-// from archive::FindAwaitingCluster. Errors: those of the planner.
+// The plan that RecoverForMember tries first. It shows a wrong request before anything is written.
+// `awaiting`: from archive::FindAwaitingCluster. Errors: those of the planner.
 absl::StatusOr<archive::RecoveryPlan> PlanForMember(archive::RecoveryPlanner& planner,
                                                     const archive::Wanted& wanted,
                                                     const std::optional<archive::AwaitingCluster>& awaiting);
 
-// `recover` calls Recover with this planner, and is called up to twice. `given`: the operator's raise. Errors:
-// those of `recover` and of archive::ChooseRaise.
+// `recover` calls Recover with this planner, and is called up to twice. `given`: the operator's raise.
+// Errors: those of `recover` and of archive::ChooseRaise.
 absl::StatusOr<MemberState> RecoverForMember(archive::RecoveryPlanner& planner,
                                              const std::optional<archive::AwaitingCluster>& awaiting,
                                              std::optional<int64_t> given,

@@ -19,7 +19,8 @@ constexpr WallTime kFutureToleranceMs = 300'000;
 // Nothing: the timeline has no answer, and an earlier one is asked.
 using PlanIfAny = std::optional<absl::StatusOr<RecoveryPlan>>;
 
-// `before`: the wanted point lies before the range. Its end may then have the very mistake that is to be undone.
+// `before`: the wanted point lies before the range. Its end may then have the very mistake that is to be
+// undone.
 std::string Nearest(const Timeline& timeline, const Range& range, bool before = false) {
   return base::StrCat("; the nearest part of the archive reaches from ", ShownTime(range.first.time),
                       " (revision ", range.first.revision, ") to ", ShownTime(range.last.time), " (revision ",
@@ -39,7 +40,7 @@ absl::Status BeyondRange(std::string_view what, const Timeline& timeline, const 
   return absl::DataLossError(base::StrCat(what, ": ", gap.message(), Nearest(timeline, range)));
 }
 
-// The files that lead from a base to the entry `last`. REQUIRES: both are in one range.
+// The files that lead from a base backup to the entry `last`. REQUIRES: both are in one range.
 RecoveryPlan PlanFrom(const Timeline& timeline, const BaseName& base, raft::Index last) {
   RecoveryPlan plan;
   plan.directory = timeline.directory();
@@ -59,7 +60,7 @@ RecoveryPlan PlanFrom(const Timeline& timeline, const BaseName& base, raft::Inde
   return plan;
 }
 
-// From the last base that is beyond neither the entry nor the revision. REQUIRES: a range has both.
+// From the last base backup that is beyond neither the entry nor the revision. REQUIRES: a range has both.
 RecoveryPlan PlanTo(const Timeline& timeline, raft::Index last, int64_t revision = INT64_MAX) {
   const auto base = std::find_if(timeline.bases.rbegin(), timeline.bases.rend(), [&](const BaseName& b) {
     return b.mark.index <= last && b.mark.revision <= revision;
@@ -200,8 +201,8 @@ PlanIfAny PlanForRevision(RecoveryPlanner& planner, const Timeline& timeline, co
   return plan;
 }
 
-// Whether the timeline had reached a revision of at most this one. Restores can repeat revisions, so an earlier
-// timeline may have the same number with other data.
+// Whether the timeline had reached a revision of at most this one. Restores can repeat revisions, so an
+// earlier timeline may have the same number with other data.
 bool BeginsAtOrBefore(const Timeline& timeline, int64_t revision) {
   return (!timeline.bases.empty() && timeline.bases.front().mark.revision <= revision) ||
          (!timeline.segments.empty() && timeline.segments.front().revision <= revision);
@@ -333,7 +334,7 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::Plan(const Wanted& wanted) {
 absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, bool trust_writer) {
   const absl::StatusOr<std::vector<TimelineName>> names = Timelines(wanted.timeline);
   if (!names.ok()) return names.status();
-  absl::Status later;    // the problem of the last timeline, if that has no base
+  absl::Status later;    // the problem of the last timeline, if that has no base backup
   std::string earliest;  // the description of the first range
   std::string lost_in;   // a later timeline that had the wanted revision
   for (auto name = names->rbegin(); name != names->rend(); ++name) {

@@ -33,8 +33,8 @@ struct RecoveryPlan {
   std::string directory;  // of the timeline
   uint64_t epoch = 0;     // of the timeline; 0: not recorded
   BaseName base;
-  std::vector<SegmentName> segments;  // with all entries behind the base that are needed
-  std::vector<HashName> hashes;       // of states from the base to the entry `last`
+  std::vector<SegmentName> segments;  // with all entries behind the base backup that are needed
+  std::vector<HashName> hashes;       // of states from the base backup to the entry `last`
   // Where the restore ends: with this entry, or with this revision.
   raft::Index last = 0;
   std::optional<int64_t> revision;
@@ -83,7 +83,8 @@ class RecoveryPlanner {
   uint64_t passed_over_ = 0;
 };
 
-// One plan for each base, up to the next base and its hash. Together they cover all that can be restored.
+// One plan for each base backup, up to the next base backup and its hash. Together they cover all that can be
+// restored.
 std::vector<RecoveryPlan> PlanEveryBase(const Timeline& timeline);
 
 }  // namespace kvd::server::archive

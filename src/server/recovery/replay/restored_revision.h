@@ -1,10 +1,10 @@
 // Chooses how much a restore raises the revision. No revision that a client has seen may come again, and each
 // member must get the same one from the same command, although the commands run at different times.
 //
-// A restore raises by whole steps, and takes as many as lead well beyond every revision in the archive. So the
-// result stays the same while clusters write on. The exception is a member that is restored after the others
-// have started: the archive then has their revisions too. It shows that they run without this member, and at
-// which revision they began.
+// A restore raises by whole steps, and takes as many as lead well beyond every revision in the archive. So
+// the result stays the same while clusters write on. The exception is a member that is restored after the
+// others have started: the archive then has their revisions too. It shows that they run without this member,
+// and at which revision they began.
 //
 // Thread-safety: functions of their arguments. Errors: those of the target.
 #pragma once
@@ -29,20 +29,22 @@ inline constexpr int64_t kFifteenDigits = 100'000'000'000'000;
 // archived. Errors: kOutOfRange if there is no such revision.
 absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest);
 
-// 50,000 for each second since 2026, which no cluster keeps up with. That stays below 10^14, because Lua clients print
-// 14 digits; 0 for a clock that says otherwise. kvd 0.4.0 took the microseconds since 1970, and a cluster whose
-// `highest` revision is beyond 10^14 goes on with those.
+// 50,000 for each second since 2026, which no cluster keeps up with. That stays below 10^14, because Lua
+// clients print 14 digits; 0 for a clock that says otherwise. kvd 0.4.0 took the microseconds since 1970, and
+// a cluster whose `highest` revision is beyond 10^14 goes on with those.
 int64_t RevisionByClock(int64_t highest, WallTime now);
 
-// A raise of `revision` for a restore on each machine, if nothing shows which revisions earlier ones have used. It
-// leads to RevisionByClock or beyond, so each one is higher than those before. It also leads beyond `highest`, and
-// beyond a restore with one step; where that takes more than the clock gives, two calls return the same raise.
+// A raise of `revision` for a restore on each machine, if nothing shows which revisions earlier ones have
+// used. It leads to RevisionByClock or beyond, so each one is higher than those before. It also leads beyond
+// `highest`, and beyond a restore with one step; where that takes more than the clock gives, two calls return
+// the same raise.
 // Errors: as RaiseBeyond.
 absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime now);
 
 // A restored cluster in which one of its members has never started.
 struct AwaitingCluster {
-  // The raise that leads from `revision` to the first one. A store without a write has revision 1, and is raised from 0.
+  // The raise that leads from `revision` to the first one. A store without a write has revision 1, and is
+  // raised from 0.
   int64_t RaiseFrom(int64_t revision) const { return first_revision - (revision == 1 ? 0 : revision); }
 
   uint64_t epoch = 0;

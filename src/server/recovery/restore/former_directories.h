@@ -1,5 +1,5 @@
-// Finds out which revisions the former data of a member have reached, in its directory or beside it. They may be all
-// that shows an earlier restore or failover.
+// Finds out which revisions the former data of a member have reached, in its directory or beside it. They may
+// be all that shows an earlier restore or failover.
 //
 // Thread-safety: a function of its arguments. It changes no file.
 #pragma once
@@ -35,8 +35,9 @@ struct FormerDirectory {
 std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir, const RestoredIdentity& identity,
                                                int64_t revision);
 
-// The highest revision of the data on which a member has run; 0 if there are none. It is that of a database, and also
-// counts the log if the log decides whether it is beyond `limit`. Errors: kDataLoss if the newest cannot be read.
+// The highest revision of the data on which a member has run; 0 if there are none. It is that of a database,
+// and also counts the log if the log decides whether it is beyond `limit`. Errors: kDataLoss if the newest
+// cannot be read.
 absl::StatusOr<int64_t> RevisionOf(const OldData& old, int64_t limit = 0);
 
 }  // namespace kvd::server

@@ -72,8 +72,8 @@ absl::Status CheckNotRestoredBefore(const std::vector<const archive::Timeline*>&
                    newest));
 }
 
-// A restore of the newest state leaves no value behind that could bring that state back. So it records a revision that
-// CheckNotRestoredBefore never looks for. 0 would mean that there was no restore.
+// A restore of the newest state leaves no value behind that could bring that state back. So it records a
+// revision that CheckNotRestoredBefore never looks for. 0 would mean that there was no restore.
 void MarkSourceAsNewest(FirstState& state) {
   kvdpb::Succession succession;
   if (!succession.ParseFromString(state.succession)) return;
@@ -108,7 +108,7 @@ std::string NewDirectory::NewerInOldData(int64_t revision) const {
   return has_newer_users ? "later changes of users or roles" : "";
 }
 
-// A staging cluster that was filled from a shared archive looks like the successor of production.
+// A staging cluster that was filled from a shared archive looks like a recovery of production.
 absl::Status NewDirectory::CheckIsOwnEpoch(const Source& source, const Evidence& evidence) const {
   for (const archive::Timeline* late : archive::WrittenAfterTheirSuccessor(source_.epoch, source.timelines)) {
     const std::string finding =

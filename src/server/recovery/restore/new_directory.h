@@ -1,5 +1,5 @@
-// The steps that the restores of a file and of an archive share (restore.h): Check, Begin, Build and Publish, in this
-// order. Without Publish, the data directory stays as it was.
+// The steps that the restores of a file and of an archive share (restore.h): Check, Begin, Build and Publish,
+// in this order. Without Publish, the data directory stays as it was.
 //
 // Thread-compatible; the calls block. Ownership: borrows the request. Errors: as in restore.h.
 #pragma once

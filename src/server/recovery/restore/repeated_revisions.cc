@@ -38,7 +38,8 @@ absl::Status CheckRepeatedRevisions(const StagedDirectory& target, std::optional
   const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
   const absl::StatusOr<int64_t> safe = archive::RaiseByClock(revisions.in_backup, highest, now);
   if (!safe.ok()) return given_raise ? absl::OkStatus() : safe.status();
-  // Soon after a restore by the clock, the clock is not yet beyond the revision, and the number stays the same.
+  // Soon after a restore by the clock, the clock is not yet beyond the revision, and the number stays the
+  // same.
   const bool by_clock =
       revisions.in_backup + *safe == archive::RevisionByClock(std::max(revisions.in_backup, highest), now);
   const std::string remedy = base::StrCat(

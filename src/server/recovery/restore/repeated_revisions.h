@@ -1,7 +1,8 @@
 // Tells the operator if a restore on each machine may use revisions again, and which flags avoid that.
 //
-// The raise of the revision must be the same on all machines. The old data of a restore in place differ by far less
-// than a step, so they can choose it. For what only one machine shows, the operator has to pass the value.
+// The raise of the revision must be the same on all machines. The old data of a restore in place differ by
+// far less than a step, so they can choose it. For what only one machine shows, the operator has to pass the
+// value.
 //
 // Thread-safety: functions of their arguments.
 #pragma once
@@ -19,8 +20,8 @@ namespace kvd::server {
 // The flags that ask for this raise, which is above 0.
 std::string RaiseFlags(int64_t raise);
 
-// The raise of the revision `in_backup` for this place. The other arguments are those of the function below. Errors: as
-// archive::RaiseBeyond.
+// The raise of the revision `in_backup` for this place. The other arguments are those of the function below.
+// Errors: as archive::RaiseBeyond.
 absl::StatusOr<int64_t> RaiseFor(const StagedDirectory& target, std::optional<int64_t> given_raise,
                                  const std::optional<archive::RaiseChoice>& choice, int64_t in_backup);
 

@@ -133,7 +133,8 @@ absl::StatusOr<std::vector<Member>> ReplayForMembers(archive::RecoveryPlanner& p
   return std::move(reader.members);
 }
 
-// Machines may have joined after the point in time. A damaged end of the archive must not prevent its restore.
+// Machines may have joined after the point in time. A damaged end of the archive must not prevent its
+// restore.
 void AddLaterMembers(archive::Target& from, const std::string& timeline, const std::string& scratch,
                      const RestoreRequest& request, Ancestry& ancestry) {
   archive::RecoveryPlanner planner(from);

@@ -56,7 +56,8 @@ using ChooseFirstState = absl::FunctionRef<absl::StatusOr<FirstState>(int64_t in
 // A raise above 0 also marks all older ones as compacted, so that no client
 // goes on from what it has cached. The executors do a part of the work. REQUIRES: target.Begin() was OK.
 // Errors: kDataLoss if the file is not an intact database; kFailedPrecondition if it is that of another
-// program, or of a later version of etcd; kResourceExhausted if the disk is full; errors of `choose` and `go_on`.
+// program, or of a later version of etcd; kResourceExhausted if the disk is full; errors of `choose` and
+// `go_on`.
 absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
                                                       const RestoredIdentity& identity,
                                                       ChooseFirstState choose, StagedDirectory& target,

@@ -112,8 +112,8 @@ absl::Status StagedDirectory::RemoveStages() {
   return removed;
 }
 
-// Whether a process has given its name to the database, and not yet to the log. No member has run on it. kvd 0.8 builds
-// the log directly in the stage.
+// Whether a process has given its name to the database, and not yet to the log. No member has run on it. kvd
+// 0.8 builds the log directly in the stage.
 bool StagedDirectory::AwaitsLog() const {
   return !final_wal_.empty() && fs_.Exists(base::JoinPath(member_, kLockFile)).value_or(false) &&
          !fs_.Exists(base::JoinPath(member_, file_name::kLog)).value_or(true) &&

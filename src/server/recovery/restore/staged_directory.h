@@ -1,12 +1,13 @@
 // A new data directory that appears as a whole or not at all. It is built in "member.unfinished", its stage,
-// and moves out of that when it is complete. The lock stays in the stage, because an SMB share cannot rename a directory
-// with an open file. An error or a crash leaves what was there before, apart from the stage, which the next attempt
-// removes. In or below a directory of another user, it gets that user as its owner (file_owner.h).
+// and moves out of that when it is complete. The lock stays in the stage, because an SMB share cannot rename
+// a directory with an open file. An error or a crash leaves what was there before, apart from the stage,
+// which the next attempt removes. In or below a directory of another user, it gets that user as its owner
+// (file_owner.h).
 //
 // A log outside "member" is built in "LOG.unfinished", and gets its name second. A crash in between leaves a
 // "member" that counts as unfinished too.
 //
-// In place, the data that are there move aside just before that (membership/renamed_data/old_data.h).
+// In place, the data that are there are renamed just before that (membership/renamed_data/old_data.h).
 //
 // Thread-compatible.
 #pragma once
@@ -35,9 +36,9 @@ class StagedDirectory {
   // Removes what was built, unless it was published.
   ~StagedDirectory();
 
-  // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything but lost+found, or `wal_dir` exists;
-  // kInvalidArgument if the data need the place of `wal_dir`. In place, those of OldData::Claim instead of the
-  // first, and kFailedPrecondition if the old data are not where the arguments say.
+  // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything but lost+found, or `wal_dir`
+  // exists; kInvalidArgument if the data need the place of `wal_dir`. In place, those of OldData::Claim
+  // instead of the first, and kFailedPrecondition if the old data are not where the arguments say.
   absl::Status CheckFree();
   // Creates the directory to build in, with an empty directory "snap". REQUIRES: CheckFree was OK. Errors:
   // kUnavailable if another process builds in the same place; kAlreadyExists if another process has published
