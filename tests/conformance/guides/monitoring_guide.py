@@ -40,7 +40,7 @@ def main():
         for name in ("report-1", "report-2", "report-3"):
             run(f"kvctl put /registry/configmaps/ci/{name}", config_map("ci", name, "reporter"))
         state = config_map("shop", "state", "cart-operator")
-        wait_until("the store is full", lambda: b"database space exceeded" in attempt(f"kvctl put {CULPRIT}", state).stderr, 60, 0)
+        wait_until("a full store", lambda: b"database space exceeded" in attempt(f"kvctl put {CULPRIT}", state).stderr, 60, 0)
 
         def top():
             attempt(f"kvctl put {CULPRIT}", state)
