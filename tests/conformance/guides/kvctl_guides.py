@@ -28,7 +28,8 @@ def reference(tool):
     assert page == read(f"{name}.md"), f"run scripts/command-reference.py for {name} again"
     assert "More commands" not in page, f"a command has no page in tools/{name}/manual.cc"
     examples = set()
-    for section in page.replace("\\\n", "").split("\n### ")[1:]:
+    handwritten = read(f"../scripts/reference/{name}.md").split("<!-- commands -->")[1]
+    for section in page.removesuffix(handwritten).replace("\\\n", "").split("\n### ")[1:]:
         command = section.split("\n")[0]
         own = re.findall(rf"^(?:source <\()?{name} ([^<)\n]*)", section, re.MULTILINE)
         assert any(command in example for example in own), f"{command} has no example"
