@@ -523,7 +523,7 @@ bool World::Restore(int machine, Step::Kind kind) {
   return true;
 }
 
-// As FailOverStopped and PlanForcedStart.
+// As FailOverStopped and a start with --force-new-cluster.
 bool World::FailOver(int machine, bool is_forced) {
   Machine& own = machines_[machine];
   const server::Ancestry ancestry = AncestryIn(own.data);
