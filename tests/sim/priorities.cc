@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "server/node/leadership/leadership.h"
+#include "server/features/preferred_leader/preferred_leader.h"
 
 namespace kvd::sim {
 namespace {
@@ -81,7 +81,7 @@ void Priorities::Observe(size_t member) {
   if (node.replica().is_leader() && std::exchange(seen.term, node.term()) != node.term()) {
     seen.not_before = Now() + AtLeast(delay());
   }
-  const server::Leadership::State state = node.leadership().state();
+  const server::PreferredLeader::State state = node.preferred_leader().state();
   if (std::exchange(seen.transfers, state.transfers) != state.transfers)
     OnTransfer(member, state.last_target);
 }
@@ -118,7 +118,7 @@ void Priorities::MoveLeader() {
     if (error != Error::kOk || !hold || !in_time || seen.life != life || seen.term != term) return;
     seen.not_before = std::max(seen.not_before, asked + AtLeast(*hold));
   };
-  cluster_.node(*leader).leadership().Move(cluster_.id(target), std::move(done));
+  cluster_.node(*leader).preferred_leader().Move(cluster_.id(target), std::move(done));
 }
 
 bool Priorities::PreferredLeads() {
@@ -141,7 +141,7 @@ void Priorities::AwaitPreferred(base::Nanos budget, const Advance& advance) {
   for (size_t i = 0; i < cluster_.size(); ++i) {
     if (!cluster_.alive(i)) continue;
     absl::StrAppend(&members, "member ", i, " has priority ", swarm_.cluster.priorities[i], " ",
-                    std::string(cluster_.node(i).leadership().state().problem), "; ");
+                    std::string(cluster_.node(i).preferred_leader().state().problem), "; ");
   }
   verdict_.Fail("priority",
                 absl::StrCat("the preferred member does not lead: ", members, cluster_.Describe()));

@@ -1,4 +1,4 @@
-// Checks the preferred leader (server/node/leadership/leadership.h) in runs whose members have priorities, and moves the
+// Checks the preferred leader (server/features/preferred_leader/preferred_leader.h) in runs whose members have priorities, and moves the
 // leadership as an operator does. Failures are reported as "priority":
 //
 //   - a transfer for a priority goes to a member whose priority is not higher, or that has just started

@@ -9,8 +9,8 @@
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "raft_checker.h"
-#include "server/node/integrity/repair.h"
-#include "server/node/leadership/handover.h"
+#include "server/node/handover/handover.h"
+#include "server/node/repair/repair.h"
 #include "sim_cluster.h"
 #include "verdict.h"
 

@@ -107,7 +107,7 @@ target_sources(kvctl_lib PRIVATE
   undo/source_flags.cc
   undo/undo_command.cc
   output/yaml_printer.cc)
-target_link_libraries(kvctl_lib PRIVATE kvd_server_disk kvd_server_recovery kvd_server_replica kvd_storage)
+target_link_libraries(kvctl_lib PRIVATE kvd_server_disk kvd_common_formats kvd_server_recovery kvd_storage)
 target_include_directories(kvctl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(kvctl_lib PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvctl_lib

@@ -1,4 +1,4 @@
-// What a client learns about the preferred leader (server/node/leadership/leadership.h), in fields that etcd's messages do not
+// What a client learns about the preferred leader (server/features/preferred_leader/preferred_leader.h), in fields that etcd's messages do not
 // have. A member sends them only if the request has kStatusEpochField (status_epoch.h).
 #pragma once
 

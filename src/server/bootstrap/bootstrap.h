@@ -78,7 +78,7 @@ class Announcer {
   // What the member waits for, for `kvctl status`.
   virtual void SetObstacle(const std::string& /*obstacle*/) {}
   // The peer URLs of the running members of the cluster that have sent a Raft request or a notice
-  // (server/node/cluster/initial_member_notices.h) so far.
+  // (server/features/joining/initial_member_notices.h) so far.
   virtual std::vector<std::string> Callers() const = 0;
 };
 
@@ -90,7 +90,7 @@ struct BootstrapEnvironment {
       fetch_cluster;
   // GET /members/state, which members of etcd do not serve.
   std::function<absl::StatusOr<RemoteMember>(const std::string& peer_url, Duration timeout)> fetch_member;
-  // The body of one member's response to an empty notice (node/cluster/failover.h). It is empty for a member of etcd.
+  // The body of one member's response to an empty notice (node/failover/failover.h). It is empty for a member of etcd.
   std::function<absl::StatusOr<std::string>(const std::vector<std::string>& peer_urls, Duration timeout)>
       fetch_status_message;
   // The cluster version that one member reports (GET /version at one of its peer URLs); none if the cluster

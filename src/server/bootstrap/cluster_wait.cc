@@ -21,7 +21,7 @@ namespace {
 constexpr Duration kAsk = std::chrono::seconds(1);
 constexpr Duration kPause = std::chrono::milliseconds(500);
 // For so many pauses all initial members must be without data, and no other member may connect. A running
-// member connects twice a second (node/cluster/initial_member_notices.h).
+// member connects twice a second (features/joining/initial_member_notices.h).
 constexpr int kQuietRounds = 4;
 constexpr int kRoundsBeforeWarning = 12;
 

@@ -28,10 +28,13 @@ class RangeCursor;
 struct RangeCost;
 }  // namespace kvd::storage
 
+namespace kvd {
+struct WriteLimit;
+}
+
 namespace kvd::server {
 
 class Node;
-struct WriteLimit;
 
 class KeyGate {
  public:

@@ -6,12 +6,12 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/features/preferred_leader/preferred_leader.h"
 #include "server/gate/gate.h"
 #include "server/node/integrity/digest_check.h"
-#include "server/node/integrity/repair.h"
-#include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
+#include "server/node/repair/repair.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 
@@ -122,8 +122,8 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   status.max_size_bytes = node_.space().max_db_size();
   status.alarms = node_.alarms().List(AlarmType::kNone);
   if (node_.trust() == Trust::kDiffers) status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});
-  const Leadership::State leadership = node_.leadership().state();
-  status.leader_priority = node_.leadership().priority();
+  const PreferredLeader::State leadership = node_.preferred_leader().state();
+  status.leader_priority = node_.preferred_leader().priority();
   status.leader_problem = leadership.problem;
   status.leader_hold = leadership.hold;
   return status;
@@ -194,7 +194,7 @@ Error MaintenanceGate::Defragment(const Caller& caller, absl::AnyInvocable<void(
 void MaintenanceGate::MoveLeader(const Caller& caller, uint64_t target,
                                  absl::AnyInvocable<void(Error, std::optional<base::Nanos>)> done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return done(refused, std::nullopt);
-  node_.leadership().Move(target, std::move(done));
+  node_.preferred_leader().Move(target, std::move(done));
 }
 
 }  // namespace kvd::server

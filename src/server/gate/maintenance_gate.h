@@ -43,7 +43,7 @@ struct MemberStatus {
   uint64_t size_bytes = 0;
   uint64_t max_size_bytes = 0;
   std::vector<Alarm> alarms;  // of the whole cluster
-  // As in Leadership (node/leadership/leadership.h).
+  // As in PreferredLeader (features/preferred_leader/preferred_leader.h).
   uint32_t leader_priority = 0;
   std::string_view leader_problem = {};
   base::Nanos leader_hold{0};

@@ -1,6 +1,6 @@
 kvd_part(server member
   SOURCES
-    backup_writer.cc
+    ../features/archive_writer/backup_writer.cc
     certificate_watch.cc
     cgroup.cc
     client_dismissal.cc

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "kvdpb/usage.pb.h"
+#include "server/features/shared_settings/shared_settings.h"
 #include "server/node/node.h"
-#include "server/node/shared_settings.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -7,7 +7,7 @@ namespace kvd::server {
 
 class Node;
 
-// The state of the member, with the longest retention that a voter has set (node/shared_settings.h).
+// The state of the member, with the longest retention that a voter has set (features/shared_settings/shared_settings.h).
 AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded);
 
 }  // namespace kvd::server

@@ -14,7 +14,7 @@
 
 namespace kvd::server {
 
-// On the peer port (server/node/cluster/join_requests.h). Older versions would ignore a field of /members/join, so these
+// On the peer port (server/features/joining/join_requests.h). Older versions would ignore a field of /members/join, so these
 // requests have paths of their own.
 inline constexpr std::string_view kJoinAsReplicaPath = "/members/join-as-replica";
 inline constexpr std::string_view kBecomeReplicaPath = "/members/become-replica";

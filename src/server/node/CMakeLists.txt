@@ -2,15 +2,16 @@ kvd_part(server node
   SOURCES
     cluster/cluster_version.cc
     cluster/departure.cc
-    cluster/failover.cc
-    cluster/initial_member_notices.cc
     cluster/epoch_keeper.cc
-    cluster/join_requests.cc
     cluster/membership_changes.cc
     cluster/own_membership.cc
     cluster/read_replica_role.cc
     cluster/read_replica_support.cc
     cluster/silent_peers.cc
+    disk_watch.cc
+    failover/failover.cc
+    handover/handover.cc
+    handover/next_leader.cc
     integrity/corruption_check.cc
     integrity/digest_check.cc
     integrity/digest_recorder.cc
@@ -20,29 +21,21 @@ kvd_part(server node
     integrity/hash_queue.cc
     integrity/integrity.cc
     integrity/member_hash.cc
-    integrity/repair.cc
     integrity/scrub_progress.cc
     integrity/state_digest.cc
-    leadership/handover.cc
-    leadership/leader_candidacy.cc
-    leadership/leader_choice.cc
-    leadership/leader_hold.cc
-    leadership/leader_message.cc
-    leadership/leadership.cc
-    leadership/next_leader.cc
-    disk_watch.cc
     lease_forwarder.cc
-    shared_settings.cc
     lease_keeper.cc
     lease_wire.cc
     log_trimmer.cc
     node.cc
+    own_view.cc
     peer_requests.cc
     peers/heartbeat_filter.cc
     peers/leader_calls.cc
     peers/peer_link.cc
     peers/raft_messages.cc
     problems.cc
+    repair/repair.cc
     service_state.cc
     snapshot_checks.cc
     snapshot_transfer.cc
@@ -50,7 +43,19 @@ kvd_part(server node
     unapplied_auth.cc
     v2_guard.cc
     voter_reports.cc
-    own_view.cc
+    ../features/joining/initial_member_notices.cc
+    ../features/joining/join_requests.cc
+    ../features/limits/limit_account.cc
+    ../features/limits/limit_keys.cc
+    ../features/limits/limit_table.cc
+    ../features/limits/space_rule.cc
+    ../features/limits/write_limits.cc
+    ../features/preferred_leader/leader_candidacy.cc
+    ../features/preferred_leader/leader_choice.cc
+    ../features/preferred_leader/leader_hold.cc
+    ../features/preferred_leader/leader_message.cc
+    ../features/preferred_leader/preferred_leader.cc
+    ../features/shared_settings/shared_settings.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_common_health kvd_server_lease kvd_server_membership kvd_server_recovery kvd_server_replica
     kvd_server_requests kvd_server_watch absl::synchronization absl::function_ref
-  PRIVATE_DEPS kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)
+  PRIVATE_DEPS kvd_common_formats kvd_common_kubernetes kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)

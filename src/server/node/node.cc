@@ -10,15 +10,15 @@
 #include "base/mutant.h"
 #include "base/strings.h"
 #include "server/disk/lost_log_marker.h"
+#include "server/features/preferred_leader/preferred_leader.h"
+#include "server/features/shared_settings/shared_settings.h"
 #include "server/membership/member_files.h"
 #include "server/node/disk_watch.h"
-#include "server/node/integrity/repair.h"
-#include "server/node/leadership/handover.h"
-#include "server/node/leadership/leadership.h"
+#include "server/node/handover/handover.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
 #include "server/node/problems.h"
-#include "server/node/shared_settings.h"
+#include "server/node/repair/repair.h"
 #include "server/node/v2_guard.h"
 #include "server/replica/fence.h"
 #include "storage/store.h"
@@ -272,7 +272,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                                                       .service = *service_,
                                                                       .problems = *problems_,
                                                                       .leases = *leases_,
-                                                                      .leadership = *leadership_,
+                                                                      .leadership = *preferred_leader_,
                                                                       .version = *version_,
                                                                       .can_fence = integrity_->can_fence()});
 }
@@ -288,7 +288,7 @@ void Node::MakeLeadership() {
     return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
            alarms_.IsRaised(AlarmType::kCorrupt);
   };
-  leadership_ = std::make_unique<Leadership>(
+  preferred_leader_ = std::make_unique<PreferredLeader>(
       options_.settings, options_.ElectionTimeout(), std::move(health),
       [this](uint64_t voter) { return shared_settings_->WritesAsWell(voter); },
       LeaderCandidacy::Parts{cluster_, *replica_, network_, *access_, executors_.background});
@@ -388,7 +388,7 @@ void Node::Start() {
 
 void Node::HandOver(base::Nanos limit) {
   service_->Withdraw();
-  leadership_->Withdraw();
+  preferred_leader_->Withdraw();
   if (!replica_->is_leader() || replica_->stopped()) return;
   auto done = std::make_shared<std::promise<void>>();
   std::future<void> finished = done->get_future();
@@ -457,7 +457,7 @@ void Node::Housekeep() {
   members_->PromoteLearners();
   initial_member_notices_->Send();
   integrity_->Check();
-  leadership_->Check();
+  preferred_leader_->Check();
   members_->CheckSecondVoter();
   space_->RemoveUnusedFiles();
 }

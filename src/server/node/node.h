@@ -6,7 +6,7 @@
 //   replica()         requests, log, consensus and state machine
 //   members()         changes of the membership
 //   leases()          expiry and renewal of leases
-//   leadership()      the preferred leader, and an operator's transfers
+//   preferred_leader()      the preferred leader, and an operator's transfers
 //   handover()        replaces a leader that stops, is removed or is not fit
 //   duties()          the archive and the retentions, whoever leads
 //   space()           quota and disk
@@ -43,11 +43,12 @@
 #include "server/auth/auth_store.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_images.h"
+#include "server/features/joining/initial_member_notices.h"
+#include "server/features/limits/write_limits.h"
 #include "server/lease/lessor.h"
 #include "server/membership/cluster.h"
 #include "server/node/cluster/cluster_version.h"
 #include "server/node/cluster/epoch_keeper.h"
-#include "server/node/cluster/initial_member_notices.h"
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/cluster/own_membership.h"
 #include "server/node/cluster/read_replica_role.h"
@@ -62,7 +63,6 @@
 #include "server/node/snapshot_transfer.h"
 #include "server/node/space_guard.h"
 #include "server/replica/alarms.h"
-#include "server/replica/limits/write_limits.h"
 #include "server/replica/replica.h"
 #include "server/requests/wire_codec.h"
 #include "server/watch/watch_hub.h"
@@ -72,7 +72,7 @@ namespace kvd::server {
 class DiskWatch;
 class SharedSettings;
 class Handover;
-class Leadership;
+class PreferredLeader;
 class V2Guard;
 
 class Node final : public PeerReceiver, public HeaderSource {
@@ -124,8 +124,8 @@ class Node final : public PeerReceiver, public HeaderSource {
   const MembershipChanges& members() const { return *members_; }
   LeaseKeeper& leases() { return *leases_; }
   const LeaseKeeper& leases() const { return *leases_; }
-  Leadership& leadership() { return *leadership_; }
-  const Leadership& leadership() const { return *leadership_; }
+  PreferredLeader& preferred_leader() { return *preferred_leader_; }
+  const PreferredLeader& preferred_leader() const { return *preferred_leader_; }
   Handover& handover() { return *handover_; }
   SharedSettings& shared_settings() const { return *shared_settings_; }
   SpaceGuard& space() { return *space_; }
@@ -236,7 +236,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<SpaceGuard> space_;
   std::unique_ptr<ClusterVersion> version_;
   std::unique_ptr<Integrity> integrity_;
-  std::unique_ptr<Leadership> leadership_;
+  std::unique_ptr<PreferredLeader> preferred_leader_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<EpochKeeper> epoch_;
   std::unique_ptr<OwnMembership> own_membership_;

@@ -3,9 +3,9 @@
 // Thread-safety: Serve may be called from any thread. Ownership: borrows the parts.
 #pragma once
 
+#include "server/features/joining/join_requests.h"
 #include "server/membership/cluster.h"
 #include "server/node/cluster/cluster_version.h"
-#include "server/node/cluster/join_requests.h"
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/integrity/hash_queue.h"
 #include "server/node/lease_keeper.h"
@@ -15,7 +15,7 @@
 namespace kvd::server {
 
 class DigestRecorder;
-class Leadership;
+class PreferredLeader;
 class Problems;
 class Repair;
 class ServiceState;
@@ -35,7 +35,7 @@ class PeerRequests {
     const ServiceState& service;
     const Problems& problems;
     LeaseKeeper& leases;
-    Leadership& leadership;
+    PreferredLeader& leadership;
     ClusterVersion& version;
     bool can_fence;  // see MemberHash
   };

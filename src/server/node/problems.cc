@@ -12,14 +12,14 @@
 #include "base/utf8.h"
 #include "common/formats/member_word.h"
 #include "kvdpb/care.pb.h"
-#include "server/node/cluster/failover.h"
+#include "server/features/shared_settings/shared_settings.h"
 #include "server/node/disk_watch.h"
+#include "server/node/failover/failover.h"
 #include "server/node/integrity/digest_check.h"
-#include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/own_view.h"
 #include "server/node/peers/peer_paths.h"
-#include "server/node/shared_settings.h"
+#include "server/node/repair/repair.h"
 
 namespace kvd::server {
 namespace {

@@ -4,12 +4,6 @@ kvd_part(server replica
     alarms.cc
     applier.cc
     fence.cc
-    limits/limit_account.cc
-    limits/limit_keys.cc
-    limits/limit_table.cc
-    limits/space_rule.cc
-    limits/write_limit.cc
-    limits/write_limits.cc
     log_writer.cc
     permission.cc
     raft_driver.cc
@@ -20,5 +14,5 @@ kvd_part(server replica
     stored_log.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_common_errors kvd_server_membership kvd_server_requests
     absl::synchronization absl::flat_hash_map absl::any_invocable
-  PRIVATE_DEPS kvd_server_disk kvd_common_kubernetes kvd_server_lease kvd_wal kvd_proto absl::flat_hash_set absl::strings
+  PRIVATE_DEPS kvd_server_disk kvd_server_lease kvd_wal kvd_proto absl::flat_hash_set absl::strings
     absl::time)

@@ -19,7 +19,7 @@
 #include "operator/machine_disk.h"
 #include "operator/peer_endpoint.h"
 #include "server/config/config.h"
-#include "server/member/backup_writer.h"
+#include "server/features/archive_writer/backup_writer.h"
 #include "server/node/node.h"
 
 namespace kvd::sim {

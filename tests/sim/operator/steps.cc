@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "operator/faults.h"
-#include "server/node/integrity/repair.h"
+#include "server/node/repair/repair.h"
 #include "server/recovery/succession.h"
 #include "storage/store.h"
 

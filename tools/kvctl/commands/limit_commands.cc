@@ -1,4 +1,4 @@
-// limit set, list and remove: limits for writes (server/replica/limits/write_limit.h).
+// limit set, list and remove: limits for writes (common/formats/write_limit.h).
 #include <algorithm>
 #include <map>
 #include <memory>
@@ -12,15 +12,13 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "command.h"
+#include "common/formats/write_limit.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "kvdpb/usage.pb.h"
-#include "server/replica/limits/write_limit.h"
 
 namespace kvd::ctl {
 namespace {
-
-using server::WriteLimit;
 
 constexpr char kUserHelp[] = "the limit is for what this user writes, instead of the keys with a prefix";
 
@@ -94,7 +92,7 @@ class LimitSetCommand final : public Command {
     if (!limit_.user.empty() && limit_.max_bytes > 0) {
       return Fail(kExitBadArgs, "--max-bytes is for keys with a prefix: keys do not belong to a user");
     }
-    if (server::StoresLimit(limit_.prefix)) {
+    if (StoresLimit(limit_.prefix)) {
       return Fail(kExitBadArgs, "the keys that store limits cannot have a limit");
     }
     if (Exit exit = Store(session); !exit.ok()) return exit;
@@ -122,7 +120,7 @@ class LimitSetCommand final : public Command {
     }
     if (!status.ok()) return FailedCall(status);
     const mvccpb::KeyValue kv = response.kvs().empty() ? mvccpb::KeyValue() : response.kvs(0);
-    const WriteLimit stored = server::ParseLimit(kv.key(), kv.value()).value_or(WriteLimit());
+    const WriteLimit stored = ParseLimit(kv.key(), kv.value()).value_or(WriteLimit());
     if (keeps_bytes()) limit_.max_bytes = stored.max_bytes;
     if (keeps_rate()) limit_.writes_per_second = stored.writes_per_second;
     etcdserverpb::Compare& compare = *txn.add_compare();
@@ -135,7 +133,7 @@ class LimitSetCommand final : public Command {
   Exit CheckLimit() const {
     if (limit_.max_bytes == 0 && limit_.writes_per_second == 0)
       return Fail(kExitBadArgs, "nothing would be limited; `kvctl limit remove` removes a limit");
-    if (server::ParseLimit(KeyOf(limit_), ValueOf(limit_))) return Success();
+    if (ParseLimit(KeyOf(limit_), ValueOf(limit_))) return Success();
     return Fail(kExitBadArgs, base::StrCat("the prefix or name is too long: a limit takes at most ",
                                            WriteLimit::kMostBytes, " bytes"));
   }
@@ -179,7 +177,7 @@ class LimitSetCommand final : public Command {
   bool IsOneTooMany(const etcdserverpb::RangeResponse& stored) const {
     size_t count = 0;
     for (const mvccpb::KeyValue& kv : stored.kvs()) {
-      if (!server::ParseLimit(kv.key(), kv.value())) continue;
+      if (!ParseLimit(kv.key(), kv.value())) continue;
       if (kv.key() == KeyOf(limit_)) return false;
       ++count;
     }
@@ -246,7 +244,7 @@ class LimitListCommand final : public Command {
       all.MergeFrom(some);
     }
     for (const mvccpb::KeyValue& kv : all.kvs()) {
-      if (const std::optional<WriteLimit> limit = server::ParseLimit(kv.key(), kv.value())) {
+      if (const std::optional<WriteLimit> limit = ParseLimit(kv.key(), kv.value())) {
         limits->push_back(*limit);
       } else {
         invalid_.push_back(kv.key());

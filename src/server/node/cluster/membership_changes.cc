@@ -14,7 +14,7 @@
 #include "server/membership/read_replicas.h"
 #include "server/membership/second_voter.h"
 #include "server/node/cluster/read_replica_support.h"
-#include "server/node/leadership/handover.h"
+#include "server/node/handover/handover.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {

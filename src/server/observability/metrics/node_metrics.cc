@@ -10,9 +10,9 @@
 #include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "server/config/config.h"
+#include "server/features/preferred_leader/preferred_leader.h"
 #include "server/gate/gate.h"
 #include "server/membership/read_replicas.h"
-#include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
 #include "storage/store.h"
@@ -106,8 +106,8 @@ void CollectConsensus(const Node& node, NodeSink sink) {
   }
 }
 
-void CollectLeadership(const Leadership& leadership, NodeSink sink) {
-  const Leadership::State state = leadership.state();
+void CollectLeadership(const PreferredLeader& leadership, NodeSink sink) {
+  const PreferredLeader::State state = leadership.state();
   sink.Gauge("kvd_leader_priority", "This member's --leader-priority.", leadership.priority());
   sink.Gauge("kvd_leader_priority_fit", "1 while this member has a priority and is fit to lead.",
              leadership.priority() > 0 && state.problem.empty() ? 1 : 0);
@@ -307,7 +307,7 @@ void CollectMemoryMetrics(const base::MemoryBudget& memory, base::MetricSink& si
 
 void CollectNodeMetrics(const Node& node, base::MetricSink& sink) {
   CollectConsensus(node, NodeSink(sink));
-  CollectLeadership(node.leadership(), NodeSink(sink));
+  CollectLeadership(node.preferred_leader(), NodeSink(sink));
   CollectMembership(node, NodeSink(sink));
   CollectLog(node, NodeSink(sink));
   CollectStore(node, NodeSink(sink));

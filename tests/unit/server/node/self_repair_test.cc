@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
-#include "server/node/integrity/repair.h"
 #include "server/node/peers/peer_paths.h"
+#include "server/node/repair/repair.h"
 #include "sim_cluster.h"
 #include "wal/wal.h"
 

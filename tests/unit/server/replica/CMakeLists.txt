@@ -21,4 +21,3 @@ kvd_test(server_replica_threads_test
   SOURCES threads_test.cc
   DEPS kvd_server_replica kvd_server_lease kvd_wal kvd_proto
   LABELS unit threads)
-add_subdirectory(limits)
