@@ -74,11 +74,21 @@ done
 for part in api http member/compaction; do
   while IFS= read -r hit; do
     complain "$hit" "server/$part reaches the node through server/gate"
-  done < <(search -rnE '#\s*include "server/(node|replica)/' "src/server/$part")
+  done < <(search -rnE '#\s*include "server/(features|node|replica)/' "src/server/$part")
 done
 while IFS= read -r hit; do
   complain "$hit" 'headers of the gate hide the node from those who include them'
-done < <(search -rnE '#\s*include "server/(node|replica)/' --include='*.h' src/server/gate)
+done < <(search -rnE '#\s*include "server/(features|node|replica)/' --include='*.h' src/server/gate)
+
+# Node knows its parts, and only the assembly knows the features. A part or a feature that named them would close a cycle.
+while IFS= read -r hit; do
+  complain "$hit" 'a part or a feature gets NodeCore and the parts that it uses, not the node'
+done < <(search -rnE '#\s*include "server/(node/node|features/node_with_features)\.h"|^class Node(WithFeatures)?;' \
+  --exclude='node.cc' --exclude='node_with_features.*' src/server/node src/server/features)
+# The checks of the data have one header. member_hash.h is a format, which the start reads too.
+while IFS= read -r hit; do
+  complain "$hit" 'include server/node/integrity/integrity.h'
+done < <(search -rnE '#\s*include "server/node/integrity/' --exclude-dir=integrity src | search -vE '/(integrity|member_hash)\.h"')
 
 [[ $bad -eq 0 ]] && echo "include rule: clean"
 exit "$bad"

@@ -26,7 +26,7 @@ add_library(kvd_sim STATIC
   wgl_checker.cc
   workload.cc)
 target_include_directories(kvd_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(kvd_sim PUBLIC kvd_server_api kvd_server_node kvd_storage kvd_wal kvd_proto kvd_test_calls kvd_test_doubles
+target_link_libraries(kvd_sim PUBLIC kvd_server_api kvd_server_features kvd_storage kvd_wal kvd_proto kvd_test_calls kvd_test_doubles
   PRIVATE kvd_warnings)
 kvd_compile_together(kvd_sim proto)
 

@@ -18,11 +18,11 @@ constexpr int kBcryptCost = 4;
 
 }  // namespace
 
-MemberServices::MemberServices(server::Node& node, base::Executor& io, base::Executor& lists,
+MemberServices::MemberServices(server::NodeWithFeatures& node, base::Executor& io, base::Executor& lists,
                                base::Executor& passwords)
     : io_(io),
       gate_(node),
-      services_(gate_, {node.background(), lists, passwords},
+      services_(gate_, {node.executors().background, lists, passwords},
                 {.settings = {.features = {}, .bcrypt_cost = kBcryptCost},
                  .random = [] { return Secrets().Next(); }}) {
   services_.Register(methods_);

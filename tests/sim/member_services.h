@@ -14,8 +14,8 @@
 #include "base/executor.h"
 #include "net/method_table.h"
 #include "server/api/services.h"
+#include "server/features/node_with_features.h"
 #include "server/gate/gate.h"
-#include "server/node/node.h"
 #include "support/fake_call.h"
 
 namespace kvd::sim {
@@ -23,7 +23,8 @@ namespace kvd::sim {
 class MemberServices {
  public:
   // `io` has the part of the threads that serve the connections of clients.
-  MemberServices(server::Node& node, base::Executor& io, base::Executor& lists, base::Executor& passwords);
+  MemberServices(server::NodeWithFeatures& node, base::Executor& io, base::Executor& lists,
+                 base::Executor& passwords);
 
   // Salts and tokens of all members depend on this seed from now on.
   static void SeedSecrets(uint64_t seed);

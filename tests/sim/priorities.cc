@@ -77,7 +77,7 @@ void Priorities::Observe(size_t member) {
             .long_life_ended = was_long ? Now() : seen.long_life_ended};
   }
   if (!cluster_.alive(member)) return;
-  server::Node& node = cluster_.node(member);
+  server::NodeWithFeatures& node = cluster_.node(member);
   if (node.replica().is_leader() && std::exchange(seen.term, node.term()) != node.term()) {
     seen.not_before = Now() + AtLeast(delay());
   }

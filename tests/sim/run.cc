@@ -18,7 +18,6 @@
 #include "priorities.h"
 #include "raft_checker.h"
 #include "replica_joins.h"
-#include "server/node/integrity/digest_check.h"
 #include "server/replica/alarms.h"
 #include "server/replica/fence.h"
 #include "service_phase.h"

@@ -198,8 +198,8 @@ absl::Status SimCluster::Boot(size_t i, Start start, std::vector<Member> members
       on_failed_(i, cause, why);
     }
   };
-  m.node = std::make_unique<Node>(options, executors, *m.disk, std::move(*state), std::move(members),
-                                  *m.network, std::move(events));
+  m.node = std::make_unique<server::NodeWithFeatures>(options, executors, *m.disk, std::move(*state),
+                                                      std::move(members), *m.network, std::move(events));
   if (absl::Status loaded = m.node->Load(); !loaded.ok()) {
     TearDown(i);
     return loaded;

@@ -27,7 +27,7 @@
 #include "base/random.h"
 #include "member_executor.h"
 #include "raft/trace.h"
-#include "server/node/node.h"
+#include "server/features/node_with_features.h"
 #include "storage/engine/engine.h"
 #include "storage/store.h"
 #include "support/mem_file_system.h"
@@ -84,7 +84,7 @@ class SimCluster {
   }
   // Changes whenever the process of the member starts or ends.
   uint64_t life(size_t i) const { return members_[i].life; }
-  server::Node& node(size_t i) { return *members_[i].node; }
+  server::NodeWithFeatures& node(size_t i) { return *members_[i].node; }
   // The gRPC services of a running member. The first call in a life of the member makes them.
   MemberServices& services(size_t i);
   uint64_t id(size_t i) const { return members_[i].id; }
@@ -233,7 +233,7 @@ class SimCluster {
     std::vector<std::unique_ptr<MemberExecutor>> executors;
     std::unique_ptr<Network> network;
     std::unique_ptr<server::MemberDisk> disk;
-    std::unique_ptr<server::Node> node;
+    std::unique_ptr<server::NodeWithFeatures> node;
     std::unique_ptr<MemberServices> services;  // null until they are used
     uint64_t life = 0;
     int snapshots_received = 0;

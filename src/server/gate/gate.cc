@@ -10,9 +10,8 @@
 #include "base/utf8.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
-#include "server/features/shared_settings/shared_settings.h"
+#include "server/features/node_with_features.h"
 #include "server/gate/local_token.h"
-#include "server/node/node.h"
 #include "server/node/unapplied_auth.h"
 #include "server/replica/permission.h"
 #include "server/requests/kv_requests.h"
@@ -70,7 +69,7 @@ std::optional<std::string_view> TokenOf(const net::CallContext& call) {
   return token;
 }
 
-Gate::Gate(Node& node, GateOptions options)
+Gate::Gate(NodeWithFeatures& node, GateOptions options)
     : node_(node),
       options_(std::move(options)),
       keys_(node),
@@ -96,7 +95,7 @@ bool Gate::auth_in_doubt() const {
 
 void Gate::FindUnappliedAuthChange(std::function<void(bool found)> done) const {
   node_.replica().driver().WithLog([this, report = std::move(done)](const raft::MemoryLog& log) {
-    report(HasUnappliedAuthChange(node_, log));
+    report(HasUnappliedAuthChange(node_.replica(), node_.auth(), log));
   });
 }
 
@@ -139,7 +138,7 @@ bool Gate::IsJudgedAlone(const net::CallContext& call) const {
 }
 
 bool Gate::Permits(const LocalToken& token, const net::CallContext& call) const {
-  const base::Nanos age = node_.background().clock().Monotonic() - token.given_at;
+  const base::Nanos age = node_.executors().background.clock().Monotonic() - token.given_at;
   if (token.for_recovery) return IsAboutMember(call) && time_without_leader() > age;
   // Each use prolongs a simple token. A local token that replaces a JSON Web Token must expire as that would.
   return options_.jwt == nullptr || age < options_.jwt->time_to_live();
@@ -177,7 +176,7 @@ Caller Gate::CallerOf(const net::CallContext& call) const {
     const std::optional<LocalToken> local = LocalToken::Read(*token);
     if (!local && options_.jwt != nullptr) return CallerOfWebToken(call, *token);
     if (local && !Permits(*local, call)) return {.refused = Error::kInvalidAuthToken};
-    const base::Nanos now = node_.background().clock().Monotonic();
+    const base::Nanos now = node_.executors().background.clock().Monotonic();
     if (!auth.tokens().Find(*token, now, &caller.user)) caller.refused = Error::kInvalidAuthToken;
     return caller;
   }
@@ -186,7 +185,7 @@ Caller Gate::CallerOf(const net::CallContext& call) const {
 }
 
 std::string Gate::NewLocalToken(std::string_view user, std::string_view random, bool for_recovery) {
-  const base::Nanos now = node_.background().clock().Monotonic();
+  const base::Nanos now = node_.executors().background.clock().Monotonic();
   std::string token = LocalToken{.for_recovery = for_recovery, .given_at = now}.Text(random);
   auth().tokens().Add(token, user, now);
   return token;
@@ -244,7 +243,7 @@ int64_t Gate::LimitCompaction(int64_t revision, bool is_offer) const {
 // The margins let a compaction come before the first refusal. The quota's is two rounds of CompactIfDue.
 bool Gate::IsShortOfSpace() const {
   const int64_t quota = node_.options().settings.quota_backend_bytes;
-  return node_.has_no_space() ||
+  return node_.space().has_no_space() ||
          (quota > 0 && std::cmp_greater(node_.store().size_bytes(), quota - quota / 8)) ||
          node_.space().disk_free().value_or(UINT64_MAX) < 2 * node_.space().disk_reserve();
 }
@@ -341,11 +340,11 @@ void Gate::LinearizableRead(absl::AnyInvocable<void(Error)> done) {
 }
 
 base::Executor& Gate::timers() {
-  return node_.consensus();
+  return node_.executors().consensus;
 }
 
 base::Executor& Gate::lists() {
-  return node_.lists();
+  return node_.executors().lists;
 }
 
 ResponseHeaderFields Gate::Header(int64_t revision) const {
@@ -357,7 +356,7 @@ base::Nanos Gate::election_timeout() const {
 }
 
 base::Nanos Gate::time_without_leader() const {
-  return node_.time_without_leader();
+  return node_.service().time_without_leader();
 }
 
 bool Gate::AwaitsElection() const {

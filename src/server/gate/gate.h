@@ -46,7 +46,7 @@ class CallContext;
 
 namespace kvd::server {
 
-class Node;
+class NodeWithFeatures;
 
 struct GateOptions {
   // Clients without a token are the users that their certificates name (--client-cert-auth).
@@ -62,7 +62,7 @@ struct GateOptions {
 
 class Gate {
  public:
-  explicit Gate(Node& node, GateOptions options = {});
+  explicit Gate(NodeWithFeatures& node, GateOptions options = {});
   Gate(const Gate&) = delete;
   Gate& operator=(const Gate&) = delete;
 
@@ -183,7 +183,7 @@ class Gate {
   bool HasRoomFor(const RequestView& request) const;
   void CompactIfDue(size_t bytes);
 
-  Node& node_;
+  NodeWithFeatures& node_;
   const GateOptions options_;
   std::atomic<uint64_t> uncompacted_bytes_{0};
   std::atomic<uint64_t> unconfirmed_bytes_{0};  // of the requests that wait in ConfirmRefusal

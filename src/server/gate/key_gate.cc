@@ -8,7 +8,7 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "kvdpb/usage.pb.h"
-#include "server/node/node.h"
+#include "server/features/node_with_features.h"
 #include "server/replica/permission.h"
 #include "storage/store.h"
 

@@ -34,11 +34,11 @@ struct WriteLimit;
 
 namespace kvd::server {
 
-class Node;
+class NodeWithFeatures;
 
 class KeyGate {
  public:
-  explicit KeyGate(Node& node) : node_(node) {}
+  explicit KeyGate(NodeWithFeatures& node) : node_(node) {}
 
   // --- Reads of the state that this member has applied. ---
   // For a linearizable read call them from the callback of Gate::LinearizableRead.
@@ -104,7 +104,7 @@ class KeyGate {
   const base::Histogram& read_txns(bool ok) const { return ok ? read_txns_ : failed_read_txns_; }
 
  private:
-  Node& node_;
+  NodeWithFeatures& node_;
   base::Histogram read_txns_{base::ExponentialBounds(0.001, 2, 14)};
   base::Histogram failed_read_txns_{base::ExponentialBounds(0.001, 2, 14)};
 };

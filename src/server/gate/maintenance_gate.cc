@@ -6,10 +6,8 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "server/features/preferred_leader/preferred_leader.h"
+#include "server/features/node_with_features.h"
 #include "server/gate/gate.h"
-#include "server/node/integrity/digest_check.h"
-#include "server/node/node.h"
 #include "server/node/problems.h"
 #include "server/node/repair/repair.h"
 #include "storage/store.h"
@@ -36,22 +34,23 @@ void DefragmentAfterSweep(Node& node, uint64_t sweeps, int checks,
                           absl::AnyInvocable<void(absl::Status)> done) {
   storage::Store& store = node.store();
   if (!store.is_sweeping() || store.sweeps() >= sweeps || checks == 0 || !node.space().CanFlush())
-    return store.HintCompaction(node.bulk(), std::move(done));
-  node.background().PostAfter(kDefragmentPoll, [&node, sweeps, checks, done = std::move(done)]() mutable {
-    DefragmentAfterSweep(node, sweeps, checks - 1, std::move(done));
-  });
+    return store.HintCompaction(node.executors().bulk, std::move(done));
+  node.executors().background.PostAfter(kDefragmentPoll,
+                                        [&node, sweeps, checks, done = std::move(done)]() mutable {
+                                          DefragmentAfterSweep(node, sweeps, checks - 1, std::move(done));
+                                        });
 }
 
 void StartDefragmentation(Node& node, absl::AnyInvocable<void(absl::Status)> done) {
   // The last compaction has the running pass of the sweep, or the next one.
-  node.background().Post([&node, done = std::move(done)]() mutable {
+  node.executors().background.Post([&node, done = std::move(done)]() mutable {
     DefragmentAfterSweep(node, node.store().sweeps() + 2, kSweepChecks, std::move(done));
   });
 }
 
 // Replaced files are freed in steps, so their space returns a moment after a defragmentation.
 void AwaitFreedSpace(Node& node, int checks, base::Task done) {
-  node.background().PostAfter(kDefragmentPoll, [&node, checks, done = std::move(done)]() mutable {
+  node.executors().background.PostAfter(kDefragmentPoll, [&node, checks, done = std::move(done)]() mutable {
     node.space().Check();
     if (checks == 0 || !node.space().disk_nearly_full()) return done();
     AwaitFreedSpace(node, checks - 1, std::move(done));
@@ -77,8 +76,9 @@ MemberHealth MaintenanceGate::Health() const {
   health.has_leader = node_.replica().has_leader() && !health.cut_off;
   health.is_leader = node_.replica().is_leader();
   health.is_learner = node_.own_membership().is_learner() && !node_.role().enabled();
-  health.no_space = node_.has_no_space();
-  health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.trust() == Trust::kDiffers;
+  health.no_space = node_.space().has_no_space();
+  health.corrupt =
+      node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.integrity().trust() == Trust::kDiffers;
   health::Condition condition = node_.service().condition();
   health.log_failure = std::move(condition.log_failure);
   health.disk_failure = condition.disk_failure;
@@ -97,7 +97,7 @@ MemberRole MaintenanceGate::Role() const {
   const bool known = state.leader != raft::kNoNode && elected > base::Nanos(0);
   return {.state = EtcdNameOf(state.role),
           .leader = state.leader,
-          .leader_for = known ? node_.background().clock().Monotonic() - elected : base::Nanos(0)};
+          .leader_for = known ? node_.executors().background.clock().Monotonic() - elected : base::Nanos(0)};
 }
 
 std::string MaintenanceGate::RaftStatusJson() const {
@@ -121,7 +121,8 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   status.size_bytes = node_.store().size_bytes();
   status.max_size_bytes = node_.space().max_db_size();
   status.alarms = node_.alarms().List(AlarmType::kNone);
-  if (node_.trust() == Trust::kDiffers) status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});
+  if (node_.integrity().trust() == Trust::kDiffers)
+    status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});
   const PreferredLeader::State leadership = node_.preferred_leader().state();
   status.leader_priority = node_.preferred_leader().priority();
   status.leader_problem = leadership.problem;
@@ -166,7 +167,7 @@ Error MaintenanceGate::HashAll(const Caller& caller, absl::AnyInvocable<bool()> 
 Error MaintenanceGate::Snapshot(const Caller& caller, absl::AnyInvocable<bool()> is_open,
                                 SnapshotImages::Done done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
-  if (node_.trust() != Trust::kTrusted)
+  if (node_.integrity().trust() != Trust::kTrusted)
     KVD_LOG(kWarn, "a client takes a backup while the members have different data");
   // The image holds everything that the client may have seen on this member before its request.
   const raft::Index at_least(node_.store().applied().index);
@@ -176,7 +177,7 @@ Error MaintenanceGate::Snapshot(const Caller& caller, absl::AnyInvocable<bool()>
 
 Error MaintenanceGate::Defragment(const Caller& caller, absl::AnyInvocable<void(absl::Status)> done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
-  if (!node_.has_no_space() && !node_.store().reclaim_lacks_space()) {
+  if (!node_.space().has_no_space() && !node_.store().reclaim_lacks_space()) {
     StartDefragmentation(node_, LogDefragmentation);
     done(absl::OkStatus());
     return Error::kOk;

@@ -30,7 +30,7 @@ class ProblemsResponse;
 namespace kvd::server {
 
 class Gate;
-class Node;
+class NodeWithFeatures;
 
 struct MemberStatus {
   uint64_t leader = 0;  // 0: none
@@ -73,7 +73,7 @@ class MaintenanceGate {
  public:
   using HashCallback = absl::AnyInvocable<void(const storage::HashResult&)>;
 
-  MaintenanceGate(Gate& gate, Node& node) : gate_(gate), node_(node) {}
+  MaintenanceGate(Gate& gate, NodeWithFeatures& node) : gate_(gate), node_(node) {}
 
   // Needs no permission: health probes have no identity.
   MemberHealth Health() const;
@@ -121,7 +121,7 @@ class MaintenanceGate {
 
  private:
   Gate& gate_;
-  Node& node_;
+  NodeWithFeatures& node_;
 };
 
 }  // namespace kvd::server

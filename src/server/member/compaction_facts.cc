@@ -4,13 +4,12 @@
 #include <vector>
 
 #include "kvdpb/usage.pb.h"
-#include "server/features/shared_settings/shared_settings.h"
-#include "server/node/node.h"
+#include "server/features/node_with_features.h"
 #include "storage/store.h"
 
 namespace kvd::server {
 
-AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
+AutoCompactor::Facts CompactionFacts(NodeWithFeatures& node, bool is_embedded) {
   using Role = AutoCompactor::Facts::Role;
   const SharedSettings& shared_settings = node.shared_settings();
   AutoCompactor::Facts facts{.stated = shared_settings.Stated(),
@@ -35,7 +34,7 @@ AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
                             base::Nanos(voter.wall_time());
     facts.compacts_for_space &= voter.compacts_for_space();
   }
-  facts.history_fills_space = facts.compacts_for_space && node.has_no_space() &&
+  facts.history_fills_space = facts.compacts_for_space && node.space().has_no_space() &&
                               node.space().HistoryFillsSpace(shared_settings.LowestQuota().value_or(0));
   if (facts.role == Role::kLeader && facts.stated.is_set()) {
     const kvdpb::LimitsResponse all =

@@ -5,9 +5,9 @@
 
 namespace kvd::server {
 
-class Node;
+class NodeWithFeatures;
 
 // The state of the member, with the longest retention that a voter has set (features/shared_settings/shared_settings.h).
-AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded);
+AutoCompactor::Facts CompactionFacts(NodeWithFeatures& node, bool is_embedded);
 
 }  // namespace kvd::server

@@ -21,7 +21,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery_advice.h"
-#include "server/features/archive_writer/backup_writer.h"
+#include "server/features/node_with_features.h"
 #include "server/gate/gate.h"
 #include "server/member/certificate_watch.h"
 #include "server/member/client_dismissal.h"
@@ -35,10 +35,7 @@
 #include "server/member/part_options.h"
 #include "server/membership/renamed_data/renames.h"
 #include "server/membership/version.h"
-#include "server/node/disk_watch.h"
 #include "server/node/failover/failover.h"
-#include "server/node/integrity/file_scrub.h"
-#include "server/node/node.h"
 #include "server/node/peers/peer_link.h"
 #include "server/node/problems.h"
 #include "server/node/repair/repair.h"
@@ -101,14 +98,14 @@ struct MemberServer::Impl {
   MemberStart start{config, disk, threads.background.clock(), options.cancel_fd};
   uint64_t last_term = 0;  // of the log, when it was opened
   std::unique_ptr<PeerLink> peers;
-  std::unique_ptr<Node> node;
+  std::unique_ptr<NodeWithFeatures> node;
   std::unique_ptr<Gate> gate;
   std::unique_ptr<ClientPorts> clients;
   std::unique_ptr<ClientDismissal> dismissal;
   std::unique_ptr<MemoryWatch> memory_watch;
   std::unique_ptr<CertificateWatch> certificate_watch;
   std::shared_ptr<AutoCompactor> compactor;
-  std::unique_ptr<BackupWriter> backup;  // null without --backup-to
+  BackupWriter* backup = nullptr;  // null without --backup-to
   base::Notification ready;
   std::once_flag ended;
   std::atomic<bool> has_ended{false};
@@ -279,8 +276,9 @@ absl::Status MemberServer::Impl::AssembleNode(MemberStart::Opened opened) {
   events.on_end = std::bind_front(&Impl::End, this);
   events.on_displacement = options.on_displacement;
   last_term = state->log->TermAt(state->log->LastIndex()).value_or(0);
-  node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), disk,
-                                std::move(*state), opened.members, *peers, std::move(events));
+  node =
+      std::make_unique<NodeWithFeatures>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(),
+                                         disk, std::move(*state), opened.members, *peers, std::move(events));
   return node->Load();
 }
 
@@ -288,6 +286,7 @@ absl::Status MemberServer::Impl::AssembleServices(std::unique_ptr<archive::Targe
   metrics.AddCollector(CollectProcessMetrics);
   metrics.AddCollector(CollectVersionMetrics);
   metrics.AddCollector([this](base::MetricSink& sink) { CollectNodeMetrics(*node, sink); });
+  metrics.AddCollector([this](base::MetricSink& sink) { node->Collect(sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectPeerMetrics(*node, *peers, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectFeatureMetrics(config, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
@@ -315,9 +314,8 @@ absl::Status MemberServer::Impl::AssembleServices(std::unique_ptr<archive::Targe
   }
   if (config.enable_distributed_tracing) clients->SendTraces(threads.tracing.emplace("tracing"), metrics);
   if (backup_target != nullptr) {
-    backup = std::make_unique<BackupWriter>(config, std::move(backup_target), *node,
-                                            threads.archive.emplace("archive", MemberThreads::kBulkyNice));
-    metrics.AddCollector([this](base::MetricSink& sink) { backup->Collect(sink); });
+    backup = &node->AddBackupWriter(config, std::move(backup_target),
+                                    threads.archive.emplace("archive", MemberThreads::kBulkyNice));
   }
   memory_watch = std::make_unique<MemoryWatch>(
       memory, options.memory,
@@ -464,7 +462,8 @@ bool MemberServer::Prepare(const std::function<void()>& done) {
 
 std::string MemberServer::Obstacle() const {
   const Node& node = *impl_->node;
-  if (std::string displacement = node.disk_watch().displacement(); !displacement.empty()) return displacement;
+  if (std::string displacement = node.service().facts().displacement; !displacement.empty())
+    return displacement;
   if (node.replica().has_leader()) {
     const Error refused = impl_->refused_step;
     return refused == Error::kOk ? "it is catching up" : std::string(ErrorText(refused));

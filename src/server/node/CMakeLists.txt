@@ -43,19 +43,6 @@ kvd_part(server node
     unapplied_auth.cc
     v2_guard.cc
     voter_reports.cc
-    ../features/joining/initial_member_notices.cc
-    ../features/joining/join_requests.cc
-    ../features/limits/limit_account.cc
-    ../features/limits/limit_keys.cc
-    ../features/limits/limit_table.cc
-    ../features/limits/space_rule.cc
-    ../features/limits/write_limits.cc
-    ../features/preferred_leader/leader_candidacy.cc
-    ../features/preferred_leader/leader_choice.cc
-    ../features/preferred_leader/leader_hold.cc
-    ../features/preferred_leader/leader_message.cc
-    ../features/preferred_leader/preferred_leader.cc
-    ../features/shared_settings/shared_settings.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_common_health kvd_server_lease kvd_server_membership kvd_server_recovery kvd_server_replica
     kvd_server_requests kvd_server_watch absl::synchronization absl::function_ref
-  PRIVATE_DEPS kvd_common_formats kvd_common_kubernetes kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)
+  PRIVATE_DEPS kvd_common_formats kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)

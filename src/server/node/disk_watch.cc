@@ -15,7 +15,7 @@
 #include "server/disk/data_version.h"
 #include "server/disk/member_disk.h"
 #include "server/membership/member_files.h"
-#include "server/node/node.h"
+#include "server/node/cluster/epoch_keeper.h"
 #include "server/node/repair/repair.h"
 #include "storage/store.h"
 #include "wal/synced_mark.h"
@@ -50,12 +50,17 @@ bool LogReaches(base::FileSystem& fs, const std::string& wal_dir, base::Index in
 
 }  // namespace
 
-DiskWatch::DiskWatch(Node& node, MemberDisk& disk, bool start_was_unreadable, Events events)
-    : node_(node), disk_(disk), events_(std::move(events)), start_was_unreadable_(start_was_unreadable) {}
+DiskWatch::DiskWatch(const NodeCore& core, const Parts& parts, MemberDisk& disk, bool start_was_unreadable,
+                     Events events)
+    : core_(core),
+      parts_(parts),
+      disk_(disk),
+      events_(std::move(events)),
+      start_was_unreadable_(start_was_unreadable) {}
 
 bool DiskWatch::Check() {
-  const base::Index applied = node_.replica().applier().applied_index();
-  if (node_.replica().log_writer().waiting_for() == base::Nanos(0)) synced_ = applied;
+  const base::Index applied = core_.replica.applier().applied_index();
+  if (core_.replica.log_writer().waiting_for() == base::Nanos(0)) synced_ = applied;
   // In this order, because a displacement causes failures.
   const std::string why = failure();
   if (!CheckPlace()) {
@@ -74,7 +79,7 @@ void DiskWatch::Fail(const std::string& why) {
 
 std::string DiskWatch::failure() const {
   if (const base::MutexLock lock(mutex_); !failure_.empty()) return failure_;
-  return node_.store().failure();
+  return core_.store.failure();
 }
 
 std::string DiskWatch::displacement() const {
@@ -83,14 +88,14 @@ std::string DiskWatch::displacement() const {
 }
 
 bool DiskWatch::awaits_reads() const {
-  return start_was_unreadable_ || !node_.store().unreadable().files.empty();
+  return start_was_unreadable_ || !core_.store.unreadable().files.empty();
 }
 
 bool DiskWatch::CheckPlace() {
   const absl::Status place = disk_.file_system().CheckHeld();
   const std::string before = displacement();
   if (base::ErrnoOf(place) != 0 || place.message() == before) return before.empty();
-  node_.replica().log_writer().Suspend(!place.ok());
+  core_.replica.log_writer().Suspend(!place.ok());
   if (place.ok()) {
     KVD_LOG(kWarn, "the data directory is in its place again");
   } else {
@@ -108,16 +113,15 @@ bool DiskWatch::CheckPlace() {
 
 bool DiskWatch::IsAttachedAgain() {
   base::FileSystem& held = disk_.file_system();
-  base::Clock& clock = node_.background().clock();
+  base::Clock& clock = core_.executors.background.clock();
   if (!held.is_real() || clock.Monotonic() < next_read_of_log_) return false;
   // What a new start would find.
   base::FileSystem& fs = base::PosixFileSystem();
   const DiskOptions& options = disk_.options();
   const std::string active = base::JoinPath(options.backend_dir, file_name::kActive);
   const std::optional<DataVersion> found = ReadDataVersion(fs, options.member_dir).value_or(std::nullopt);
-  if (!found || found->is_restored || found->member_id != node_.member_id() ||
-      found->cluster_id != node_.cluster_id() ||
-      found->epoch.value_or(EpochState()).id != node_.epoch().id() ||
+  if (!found || found->is_restored || found->member_id != core_.member_id ||
+      found->cluster_id != core_.cluster_id || found->epoch.value_or(EpochState()).id != parts_.epoch.id() ||
       !wal::Wal::Exists(fs, options.wal_dir).value_or(false) || !fs.Exists(active).value_or(false))
     return false;
   // While the held files can be read, those at the path are a copy of them.
@@ -134,45 +138,45 @@ bool DiskWatch::IsAttachedAgain() {
 }
 
 void DiskWatch::CheckUnreadable() {
-  if (!node_.replica().applier().halted()) start_was_unreadable_ = false;
+  if (!core_.replica.applier().halted()) start_was_unreadable_ = false;
   if (!awaits_reads()) {
     pause_ = {};
     return;
   }
-  const base::Nanos now = node_.background().clock().Monotonic();
-  if (verifying_ || node_.repair().running()) next_look_ = now + pause_;
+  const base::Nanos now = core_.executors.background.clock().Monotonic();
+  if (verifying_ || parts_.repair.running()) next_look_ = now + pause_;
   if (verifying_ || now < next_look_) return;
   pause_ = kVerifyPauses.After(pause_);
   next_look_ = now + pause_;
-  const storage::Damage::Unreadable unreadable = node_.store().unreadable();
+  const storage::Damage::Unreadable unreadable = core_.store.unreadable();
   // A reader that has just failed may still report damage, or halt the applier.
   if (std::exchange(seen_, unreadable) != unreadable) return;
   verifying_ = true;
-  node_.bulk().Post([this, unreadable] {
+  core_.executors.bulk.Post([this, unreadable] {
     unreadable.files.empty() ? TryToOpenDatabase() : Verify(unreadable);
     verifying_ = false;
   });
 }
 
 void DiskWatch::Verify(const storage::Damage::Unreadable& unreadable) {
-  storage::Store& store = node_.store();
+  storage::Store& store = core_.store;
   const storage::DamageProbe probe;
   for (const std::string& path : unreadable.files) {
     const base::CopyWatch::Own own(disk_.copies(), path);
-    if (!store.VerifyFile(path, [this](size_t) { return !node_.replica().stopped(); }).ok()) return;
+    if (!store.VerifyFile(path, [this](size_t) { return !core_.replica.stopped(); }).ok()) return;
   }
   if (!store.ForgetUnreadable(unreadable)) return;
   KVD_LOG(kWarn, kReadableAgain);
   // A halted applier has left a half-applied entry in memory.
-  if (node_.replica().applier().halted()) return Fail(kReadableAgain);
-  node_.apply().Post([this] { node_.limits().Load(); });  // a limit that could not be read has no effect
+  if (core_.replica.applier().halted()) return Fail(kReadableAgain);
+  core_.executors.apply.Post(events_.on_readable);
 }
 
 void DiskWatch::TryToOpenDatabase() {
   Databases& databases = disk_.databases();
   const absl::Status opened = databases.OpenOnTrial(databases.active()).status();
   if (!base::CanPass(opened)) start_was_unreadable_ = false;
-  if (opened.ok() && node_.replica().applier().halted()) Fail(kReadableAgain);
+  if (opened.ok() && core_.replica.applier().halted()) Fail(kReadableAgain);
 }
 
 }  // namespace kvd::server

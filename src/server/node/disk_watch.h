@@ -7,7 +7,7 @@
 //  - Files that could not be read are verified again and again. If they prove intact, the member continues with them.
 //
 // Thread-safety: Check on the background executor, the rest on any thread.
-// Ownership: borrows the node and the disk; the executors must have stopped before it is destroyed.
+// Ownership: borrows everything; the executors must have stopped before it is destroyed.
 #pragma once
 
 #include <atomic>
@@ -18,23 +18,31 @@
 #include "base/clock.h"
 #include "base/log_position.h"
 #include "base/mutex.h"
+#include "server/node/node_core.h"
 #include "storage/engine/damage.h"
 
 namespace kvd::server {
 
+class EpochKeeper;
 class MemberDisk;
-class Node;
+class Repair;
 
 class DiskWatch {
  public:
-  // Called by Check.
+  struct Parts {
+    const EpochKeeper& epoch;
+    const Repair& repair;
+  };
+  // Check calls the first two.
   struct Events {
     std::function<void(std::string why)> on_failed;           // the member must stop; perhaps repeatedly
     std::function<void(const std::string&)> on_displacement;  // may be null
+    std::function<void()> on_readable;  // on the apply executor: the store can be read again
   };
 
   // `start_was_unreadable`: the member has started without its database, after an error that can pass.
-  DiskWatch(Node& node, MemberDisk& disk, bool start_was_unreadable, Events events);
+  DiskWatch(const NodeCore& core, const Parts& parts, MemberDisk& disk, bool start_was_unreadable,
+            Events events);
 
   // To be called several times a second. False while the directory is displaced.
   bool Check();
@@ -54,7 +62,8 @@ class DiskWatch {
   void Verify(const storage::Damage::Unreadable& unreadable);
   void TryToOpenDatabase();
 
-  Node& node_;
+  const NodeCore core_;
+  const Parts parts_;
   MemberDisk& disk_;
   const Events events_;
   std::atomic<bool> start_was_unreadable_;

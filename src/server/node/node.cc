@@ -10,17 +10,16 @@
 #include "base/mutant.h"
 #include "base/strings.h"
 #include "server/disk/lost_log_marker.h"
-#include "server/features/preferred_leader/preferred_leader.h"
-#include "server/features/shared_settings/shared_settings.h"
 #include "server/membership/member_files.h"
 #include "server/node/disk_watch.h"
+#include "server/node/failover/failover.h"
 #include "server/node/handover/handover.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
+#include "server/node/peers/peer_paths.h"
 #include "server/node/problems.h"
 #include "server/node/repair/repair.h"
 #include "server/node/v2_guard.h"
-#include "server/replica/fence.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 
@@ -32,8 +31,8 @@ constexpr base::Nanos kHousekeeping = std::chrono::milliseconds(250);
 constexpr base::Nanos kStopLimit = std::chrono::seconds(5);
 // For the last entry with the time of the leases. Without it, they gain as much time as in a crash.
 constexpr base::Nanos kLeaseTimeLimit = std::chrono::milliseconds(500);
-// How long a former leader stays to pass on the proposals of followers that do not know its successor yet. Only
-// changes of the membership, and followers of etcd or kvd 0.6, need that.
+// How long a former leader stays to pass on the proposals of followers that do not know the next leader yet. Only
+// changes of the membership, and followers of etcd, need that.
 constexpr base::Nanos kRelayTime = std::chrono::milliseconds(200);
 // The log on disk is cut at least once in so many entries.
 constexpr uint64_t kCheckpointEvery = 10'000;
@@ -149,9 +148,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                         disk.file_system(), executors.background.clock());
   hub_ = MakeHub();
   auth_.SetOnChange([this] { hub_->RecheckPermissions(); });
-  limits_ = std::make_unique<WriteLimits>(*store_, executors.apply.clock());
   store_->AddObserver(hub_->observer());
-  store_->AddObserver(*limits_);
   store_->SetLeaseBinder(&lessor_.binder());
   const raft::Index log_start = state.log->FirstIndex();
   EpochKeeper::Options epoch{
@@ -169,33 +166,12 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
   replica_ = MakeReplica(disk, state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
-  voter_reports_ = std::make_unique<VoterReports>(*this, network);
-  shared_settings_ = std::make_unique<SharedSettings>(*this, network, *voter_reports_);
-  handover_ = std::make_unique<Handover>(*this, network, *voter_reports_);
-
-  members_ = std::make_unique<MembershipChanges>(
-      MembershipChanges::Options{.strict_reconfig_check = options_.settings.strict_reconfig_check,
-                                 .auto_promote_learners = options_.auto_promote_learners,
-                                 .election_timeout = options_.ElectionTimeout(),
-                                 .request_timeout = options_.RequestTimeout()},
-      cluster_, *replica_, network, *access_, *handover_, executors.consensus, executors.background);
   role_ = std::make_unique<ReadReplicaRole>(
       ReadReplicaRole::Options{.enabled = options_.settings.read_replica,
                                .apply_level = options_.apply_level,
                                .election_timeout = options_.ElectionTimeout(),
                                .on_unfit = EndWith(End::kUnfit)},
       ReadReplicaRole::Parts{cluster_, lessor_, *replica_, *access_, executors.background});
-  failover_ = std::make_unique<Failover>(
-      *this, network, disk.file_system(), disk.options().member_dir, [this](const FailoverRecord& record) {
-        const bool restarts =
-            PhaseOf(record) == FailoverPhase::kChosen || PhaseOf(record) == FailoverPhase::kRejoining;
-        events_.on_end(restarts ? End::kFailover : End::kOtherEpoch, FailoverMessage(record));
-      });
-  joins_ = std::make_unique<JoinRequests>(
-      options_.initial_members, cluster_, network, *access_, *members_, *failover_, auth_,
-      executors.passwords != nullptr ? *executors.passwords : executors.lists);
-  initial_member_notices_ = std::make_unique<InitialMemberNotices>(options_.initial_members, cluster_,
-                                                                   network, executors.background);
   leases_ = std::make_unique<LeaseKeeper>(
       LeaseKeeper::Options{.request_timeout = options_.RequestTimeout(),
                            .election_timeout = options_.ElectionTimeout(),
@@ -222,7 +198,6 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                               executors.background);
   integrity_ = std::make_unique<Integrity>(options_, executors_, machine(), disk, hashes_, *access_,
                                            std::bind_front(&Node::AbandonLogSegment, this));
-  MakeLeadership();
   snapshots_ =
       std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
                                          replica_->driver(), *access_, network, executors);
@@ -255,43 +230,87 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                             .on_failed = EndWith(End::kOtherEpoch),
                             .on_leaving = [this] { members_->departure().OnRemoved(); }},
       cluster_, network, *access_, executors.apply, executors.background);
-  disk_watch_ = std::make_unique<DiskWatch>(
-      *this, disk, state.may_open_later, DiskWatch::Events{EndWith(End::kIoError), events_.on_displacement});
-  repair_ = std::make_unique<Repair>(*this, disk, network, state.unusable);
-  service_ = std::make_unique<ServiceState>(*this, *voter_reports_, *v2_guard_, executors.consensus);
-  problems_ = std::make_unique<Problems>(*this, network, *voter_reports_);
-  peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
-                                                                      .cluster = cluster_,
-                                                                      .hashes = hashes_,
-                                                                      .digests = integrity_->digests(),
-                                                                      .members = *members_,
-                                                                      .joins = *joins_,
-                                                                      .failover = *failover_,
-                                                                      .repair = *repair_,
-                                                                      .snapshots = *snapshots_,
-                                                                      .service = *service_,
-                                                                      .problems = *problems_,
-                                                                      .leases = *leases_,
-                                                                      .leadership = *preferred_leader_,
-                                                                      .version = *version_,
-                                                                      .can_fence = integrity_->can_fence()});
+  MakeHealthParts(disk, state);
+  members_ = std::make_unique<MembershipChanges>(
+      MembershipChanges::Options{.strict_reconfig_check = options_.settings.strict_reconfig_check,
+                                 .auto_promote_learners = options_.auto_promote_learners,
+                                 .election_timeout = options_.ElectionTimeout(),
+                                 .request_timeout = options_.RequestTimeout()},
+      cluster_, *replica_, network, *access_, *handover_, executors.consensus, executors.background);
+  MakeFailover(disk);
+  MakePeerRequests();
 }
 
 Node::~Node() = default;
 
-void Node::MakeLeadership() {
-  LeaderHealth health;
-  health.flaw = [this]() -> std::string_view {
-    return shared_settings_->KnowsBetterWriter() ? "it cannot write the archive" : service_->condition().flaw;
+NodeCore Node::core() const {
+  return {options_, executors_, member_id_, cluster_id_, *store_,  cluster_,
+          lessor_,  alarms_,    auth_,      *replica_,   network_, *access_};
+}
+
+void Node::MakeHealthParts(MemberDisk& disk, const MemberDisk::State& state) {
+  voter_reports_ = std::make_unique<VoterReports>(core(), *epoch_);
+  repair_ = std::make_unique<Repair>(core(), Repair::Parts{*integrity_, *own_membership_, *snapshots_}, disk,
+                                     state.unusable);
+  disk_watch_ = std::make_unique<DiskWatch>(
+      core(), DiskWatch::Parts{*epoch_, *repair_}, disk, state.may_open_later,
+      DiskWatch::Events{EndWith(End::kIoError), events_.on_displacement, [this] { LoadFeatures(); }});
+  service_ = std::make_unique<ServiceState>(
+      core(), ServiceState::Parts{*epoch_, *own_membership_, *role_, *leases_, *space_, *v2_guard_,
+                                  *voter_reports_, *hub_, std::bind_front(&Node::AddFacts, this),
+                                  std::bind_front(&Node::DescribeFeatures, this)});
+  problems_ = std::make_unique<Problems>(
+      core(), Problems::Parts{*service_, *voter_reports_, *epoch_, *integrity_, *repair_, *snapshots_});
+  handover_ = std::make_unique<Handover>(core(), *service_, *voter_reports_,
+                                         std::bind_front(&Node::PriorityOf, this));
+}
+
+void Node::AddFacts(health::OwnFacts& facts, bool with_details) const {
+  facts.displacement = disk_watch_->displacement();
+  facts.wants_repair = repair_->wanted();
+  facts.is_being_repaired = repair_->running();
+  facts.differs = integrity_->trust() == Trust::kDiffers;
+  facts.database_is_full = space_->database_waits();
+  facts.refuses_puts = space_->disk_nearly_full();
+  if (!with_details) return;
+  const DigestCheck::Stats digests = integrity_->stats();
+  facts.damage = repair_->damage();
+  facts.awaits_reads = disk_watch_->awaits_reads();
+  facts.repair_obstacle = repair_->obstacle();
+  facts.is_in_doubt = digests.in_doubt;
+  facts.is_disputed = digests.disputed;
+  facts.has_space_alarm = alarms_.IsRaised(AlarmType::kNoSpace);
+  facts.disk_free = space_->disk_free();
+  facts.disk_reserve = space_->disk_reserve();
+  facts.free_inodes = space_->free_inodes();
+  facts.inode_reserve = SpaceGuard::kInodeReserve;
+  facts.database_size = space_->db_size();
+  facts.quota = static_cast<uint64_t>(std::max<int64_t>(options_.settings.quota_backend_bytes, 0));
+}
+
+void Node::MakeFailover(MemberDisk& disk) {
+  const auto on_end = [this](const FailoverRecord& record) {
+    const bool restarts =
+        PhaseOf(record) == FailoverPhase::kChosen || PhaseOf(record) == FailoverPhase::kRejoining;
+    events_.on_end(restarts ? End::kFailover : End::kOtherEpoch, FailoverMessage(record));
   };
-  health.data_in_doubt = [this] {
-    return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
-           alarms_.IsRaised(AlarmType::kCorrupt);
-  };
-  preferred_leader_ = std::make_unique<PreferredLeader>(
-      options_.settings, options_.ElectionTimeout(), std::move(health),
-      [this](uint64_t voter) { return shared_settings_->WritesAsWell(voter); },
-      LeaderCandidacy::Parts{cluster_, *replica_, network_, *access_, executors_.background});
+  failover_ = std::make_unique<Failover>(
+      core(), Failover::Parts{*epoch_, *own_membership_, *integrity_, *repair_, *service_},
+      disk.file_system(), disk.options().member_dir,
+      Failover::Events{on_end, std::bind_front(&Node::OnMachineWithoutData, this)});
+  problems_->AddUrgentSource(std::bind_front(&Failover::ListProblems, failover_.get()));
+}
+
+void Node::MakePeerRequests() {
+  peer_requests_ = std::make_unique<PeerRequests>(
+      PeerRequests::Parts{*this, cluster_, hashes_, integrity_->digests(), *members_, *snapshots_, *service_,
+                          *problems_, *leases_, *version_, integrity_->can_fence()});
+  AddPeerPath(peer_path::kSuccessor, [this](const PeerRequest& request, Respond respond) {
+    respond(failover_->ServeNotice(request));
+  });
+  AddPeerPath(peer_path::kCopy, [this](const PeerRequest& request, Respond respond) {
+    respond(repair_->Serve(request, service_->condition().fitness != kvdpb::Report::UNABLE));
+  });
 }
 
 std::unique_ptr<WatchHub> Node::MakeHub() {
@@ -316,7 +335,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   Replica::Options options;
   options.core = CoreConfig(options_, state, raft::Index(store_->applied().index));
   options.driver = DriverOptions(options_);
-  options.driver.on_tick = [this] { service_->Check(); };
+  options.driver.on_tick = [this] { OnHeartbeat(); };
   options.driver.snapshot_bytes = [this] { return space_->db_size() + options_.limits.snapshot_cost_bytes; };
   options.driver.on_unreadable = [this](raft::Index index) {
     disk_watch_->Fail(base::StrCat("entry ", index, " cannot be read from the log"));
@@ -347,9 +366,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   };
   hooks.on_stride = [this](raft::Index index) { integrity_->digests().Record(index); };
   hooks.on_mark = [this](uint64_t mark) { integrity_->digests().OnMark(mark); };
-  hooks.on_user_write = [this](std::string_view user, int64_t revision) {
-    limits_->OnUserWrite(user, revision);
-  };
+  hooks.on_user_write = std::bind_front(&Node::OnUserWrite, this);
   hooks.on_v2_entry = [this](const raft::Entry& entry) { v2_guard_->OnEntry(entry); };
   hooks.on_membership = [this] {
     failover_->OnMembership();
@@ -372,7 +389,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
 absl::Status Node::Load() {
   if (absl::Status loaded = failover_->Load(); !loaded.ok()) return loaded;
   if (absl::Status loaded = v2_guard_->Load(); !loaded.ok() || replica_->applier().halted()) return loaded;
-  limits_->Load();
+  LoadFeatures();
   return LoadTables(machine());
 }
 
@@ -388,7 +405,7 @@ void Node::Start() {
 
 void Node::HandOver(base::Nanos limit) {
   service_->Withdraw();
-  preferred_leader_->Withdraw();
+  WithdrawFeatures();
   if (!replica_->is_leader() || replica_->stopped()) return;
   auto done = std::make_shared<std::promise<void>>();
   std::future<void> finished = done->get_future();
@@ -435,14 +452,21 @@ void Node::AbandonLogSegment(uint64_t sequence) {
   });
 }
 
+// --- The periodic checks. These two functions are the only place that orders them. ---
+
+void Node::OnHeartbeat() {
+  if (service_->Check()) handover_->YieldToFitter();
+  RunChecks(CheckPoint::kHeartbeat);
+  service_->UpdatePhase();
+}
+
 void Node::Housekeep() {
   if (replica_->stopped()) return;
   executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
   replica_->ExpireRequests();
   if (!disk_watch_->Check()) return;
   space_->Check();
-  // The alarm of one member stops the writes of all.
-  limits_->SetCapacity(std::min(space_->capacity(), shared_settings_->LowestQuota().value_or(UINT64_MAX)));
+  RunChecks(CheckPoint::kAfterSpace);
   hub_->NoteLags();
   repair_->Check();
   snapshots_->RemoveAbandoned();
@@ -455,12 +479,20 @@ void Node::Housekeep() {
   version_->CheckMembers();
   if (!role_->enabled()) version_->CheckLeader();
   members_->PromoteLearners();
-  initial_member_notices_->Send();
+  RunChecks(CheckPoint::kAfterMembership);
   integrity_->Check();
-  preferred_leader_->Check();
+  RunChecks(CheckPoint::kAfterIntegrity);
   members_->CheckSecondVoter();
   space_->RemoveUnusedFiles();
 }
+
+void Node::RunChecks(CheckPoint point) {
+  for (const auto& [at, check] : checks_) {
+    if (at == point) check();
+  }
+}
+
+// --- Events. ---
 
 void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
   if (new_leader && !own_membership_->ready()) {
@@ -482,7 +514,7 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
   v2_guard_->OnSnapshot(snapshot.data.view());
   const bool repairs = repair_->wanted();
   const absl::Status installed =
-      snapshots_->Install(snapshot, /*keep=*/repairs || trust() >= Trust::kInDoubt);
+      snapshots_->Install(snapshot, /*keep=*/repairs || integrity_->trust() >= Trust::kInDoubt);
   if (!installed.ok()) {
     disk_watch_->Fail(std::string(installed.message()));
     return false;
@@ -510,12 +542,6 @@ void Node::OnCaughtUp() {
 
 std::function<void(std::string)> Node::EndWith(End cause) const {
   return std::bind_front(events_.on_end, cause);
-}
-
-base::Nanos Node::time_without_leader() const {
-  const std::optional<base::Nanos> since = replica_->driver().no_leader_since();
-  return std::max(since ? executors_.background.clock().Monotonic() - *since : base::Nanos(0),
-                  role_->time_without_leader());
 }
 
 std::string Node::GreetingFor(uint64_t peer) {

@@ -1,28 +1,25 @@
-// A member of the cluster without its servers for clients: the replica, and the parts that keep it going.
-// This is the only place that knows all of them; they know one another only through the interfaces that they
-// get, except repair(), service(), handover() and problems(), which judge the whole node. The program and the
-// simulation differ only in the disk, the executors and the network that they pass.
+// A member of the cluster without its servers for clients: the replica, and the parts that keep it going. Node makes the
+// parts, passes events between them, and orders their periodic checks. No part knows Node: each gets a NodeCore, the
+// parts that it uses, and callbacks. Node knows no feature either; features/node_with_features.h adds them.
 //
 //   replica()         requests, log, consensus and state machine
 //   members()         changes of the membership
-//   leases()          expiry and renewal of leases
-//   preferred_leader()      the preferred leader, and an operator's transfers
-//   handover()        replaces a leader that stops, is removed or is not fit
-//   duties()          the archive and the retentions, whoever leads
-//   space()           quota and disk
-//   limits()          limits for the keys with a prefix, and for the writes of a user
+//   own_membership()  this member's name and URLs, and its removal
+//   role()            whether it is a read replica, and in contact with a leader
 //   version()         version and apply level of the cluster
-//   history()         the identity of the cluster's history
-//   failover()        the change to a new history after a lost quorum
+//   epoch()           the ID of the cluster epoch
+//   leases()          expiry and keep-alives of leases
+//   space()           quota and disk
+//   snapshots()       databases from and to other members
 //   integrity()       whether its data can be trusted
 //   repair()          replaces a damaged database
 //   service()         whether the member serves clients and should lead
 //   problems()        what is wrong with it
-//   V2Guard           data of etcd's v2 API
-//   own_membership()  this member's name and URLs, and its removal
-//   role()            whether it is a read replica, and in contact with a leader
-//   snapshots()       databases from and to other members
+//   handover()        replaces a leader that stops, is removed or is not fit
+//   failover()        the change to a new epoch after a lost quorum
+//   DiskWatch         I/O errors, and a data directory that has moved
 //   LogTrimmer        how much of the log is kept
+//   V2Guard           data of etcd's v2 API
 //
 // Thread-safety: everything but Load, Start, HandOver and Stop may be called from any thread. Callbacks run
 // on one of the node's executors and must not block. Ownership: the node owns the log and the store that it
@@ -43,8 +40,6 @@
 #include "server/auth/auth_store.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_images.h"
-#include "server/features/joining/initial_member_notices.h"
-#include "server/features/limits/write_limits.h"
 #include "server/lease/lessor.h"
 #include "server/membership/cluster.h"
 #include "server/node/cluster/cluster_version.h"
@@ -52,10 +47,10 @@
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/cluster/own_membership.h"
 #include "server/node/cluster/read_replica_role.h"
-#include "server/node/integrity/hash_queue.h"
 #include "server/node/integrity/integrity.h"
 #include "server/node/lease_keeper.h"
 #include "server/node/log_trimmer.h"
+#include "server/node/node_core.h"
 #include "server/node/node_options.h"
 #include "server/node/peer_requests.h"
 #include "server/node/peers/peer_network.h"
@@ -70,12 +65,12 @@
 namespace kvd::server {
 
 class DiskWatch;
-class SharedSettings;
+class Failover;
 class Handover;
-class PreferredLeader;
+class Repair;
 class V2Guard;
 
-class Node final : public PeerReceiver, public HeaderSource {
+class Node : public PeerReceiver, public HeaderSource {
  public:
   // Why a member has to stop.
   enum class End {
@@ -86,7 +81,7 @@ class Node final : public PeerReceiver, public HeaderSource {
     kIoError,     // any other one that has not passed; the next start applies the log again
     kLostLog,     // it lacks entries that it has acknowledged, so it could vote twice in a term
     kOtherEpoch,  // its data are not those of the others' cluster
-    kFailover,    // its next start takes over, or joins the member that has
+    kFailover,    // its next start recovers the cluster, or joins the recovered member
     kUnfit,       // its flags or its version do not suit the cluster
   };
   // Called on one of the node's executors.
@@ -97,9 +92,6 @@ class Node final : public PeerReceiver, public HeaderSource {
         nullptr;  // each change of DiskWatch::displacement
   };
 
-  // `members`: the cluster as it is known now. The log may name others.
-  Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, MemberDisk::State state,
-       std::vector<Member> members, PeerNetwork& network, Events events);
   ~Node() override;
 
   // Reads leases, alarms, members and users from the store. Before Start. Errors: kDataLoss.
@@ -124,10 +116,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   const MembershipChanges& members() const { return *members_; }
   LeaseKeeper& leases() { return *leases_; }
   const LeaseKeeper& leases() const { return *leases_; }
-  PreferredLeader& preferred_leader() { return *preferred_leader_; }
-  const PreferredLeader& preferred_leader() const { return *preferred_leader_; }
   Handover& handover() { return *handover_; }
-  SharedSettings& shared_settings() const { return *shared_settings_; }
   SpaceGuard& space() { return *space_; }
   const SpaceGuard& space() const { return *space_; }
   const ClusterVersion& version() const { return *version_; }
@@ -138,39 +127,28 @@ class Node final : public PeerReceiver, public HeaderSource {
   const storage::Store& store() const { return *store_; }
   Lessor& lessor() { return lessor_; }
   const Lessor& lessor() const { return lessor_; }
-  WriteLimits& limits() { return *limits_; }
   WatchHub& watch_hub() { return *hub_; }
   const WatchHub& watch_hub() const { return *hub_; }
   const Cluster& cluster() const { return cluster_; }
   const Alarms& alarms() const { return alarms_; }
   const AuthStore& auth() const { return auth_; }
   const Integrity& integrity() const { return *integrity_; }
-  Trust trust() const { return integrity_->trust(); }
   Failover& failover() const { return *failover_; }
-  const DiskWatch& disk_watch() const { return *disk_watch_; }
   Repair& repair() const { return *repair_; }
   ServiceState& service() const { return *service_; }
   Problems& problems() const { return *problems_; }
-  // How long this member has known no leader; 0 while it knows one.
-  base::Nanos time_without_leader() const;
   HashQueue& hashes() { return hashes_; }
   const HashQueue& hashes() const { return hashes_; }
-  // The database has reached its quota, or the disk is nearly full.
-  bool has_no_space() { return alarms().IsRaised(AlarmType::kNoSpace) || space().disk_nearly_full(); }
   // What is being sent to clients and members.
   SnapshotImages& snapshot_images() { return snapshot_images_; }
   const SnapshotImages& snapshot_images() const { return snapshot_images_; }
   const NodeOptions& options() const { return options_; }
-  base::Executor& consensus() { return executors_.consensus; }
-  base::Executor& apply() { return executors_.apply; }
-  base::Executor& background() { return executors_.background; }
-  base::Executor& bulk() { return executors_.bulk; }
-  base::Executor& lists() { return executors_.lists; }
+  const NodeExecutors& executors() const { return executors_; }
 
   // --- What responses say of this member. ---
-  uint64_t cluster_id() const override { return cluster_id_; }
-  uint64_t member_id() const override { return member_id_; }
-  uint64_t term() const override { return replica_->driver().term(); }
+  uint64_t cluster_id() const final { return cluster_id_; }
+  uint64_t member_id() const final { return member_id_; }
+  uint64_t term() const final { return replica_->driver().term(); }
   ResponseHeaderFields Header(int64_t revision) const { return {cluster_id_, member_id_, revision, term()}; }
 
   // --- PeerReceiver. ---
@@ -190,18 +168,51 @@ class Node final : public PeerReceiver, public HeaderSource {
     peer_requests_->Serve(request, std::move(respond));
   }
 
+ protected:
+  // `members`: the cluster as it is known now. The log may name others.
+  Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, MemberDisk::State state,
+       std::vector<Member> members, PeerNetwork& network, Events events);
+
+  // --- For the features. They attach before Load. ---
+  NodeCore core() const;
+  const VoterReports& voter_reports() const { return *voter_reports_; }
+  // The first point is in OnHeartbeat, on the consensus executor. The others are in Housekeep, which runs four times a
+  // second on the background executor. The last two are skipped while the applier is halted.
+  enum class CheckPoint { kHeartbeat, kAfterSpace, kAfterMembership, kAfterIntegrity };
+  void AddCheck(CheckPoint point, std::function<void()> check) {
+    checks_.emplace_back(point, std::move(check));
+  }
+  void AddPeerPath(std::string_view path, PeerRequests::Handler handler) {
+    peer_requests_->AddPath(path, std::move(handler));
+  }
+
  private:
+  // --- What the node tells and asks the features. None may block. ---
+  // Reads their state from the store: in Load, and on the apply executor once a read error has passed.
+  virtual void LoadFeatures() = 0;
+  // The member is about to stop.
+  virtual void WithdrawFeatures() = 0;
+  virtual void DescribeFeatures(kvdpb::Details& details) const = 0;       // as in ServiceState::Parts
+  virtual uint64_t PriorityOf(uint64_t voter) const = 0;                  // as in NextLeader
+  virtual void OnUserWrite(std::string_view user, int64_t revision) = 0;  // as in Replica::Hooks
+  virtual void OnMachineWithoutData(const std::string& url) = 0;          // as in Failover::Events
+
   class Access;
 
   StateMachine machine() { return {*store_, lessor_, cluster_, alarms_, auth_}; }
   std::unique_ptr<WatchHub> MakeHub();
   std::unique_ptr<Replica> MakeReplica(MemberDisk& disk, MemberDisk::State& state);
-  void MakeLeadership();
+  void MakeHealthParts(MemberDisk& disk, const MemberDisk::State& state);
+  void MakeFailover(MemberDisk& disk);
+  void MakePeerRequests();
+  void AddFacts(health::OwnFacts& facts, bool with_details) const;
   void OnStateChange(const RaftDriver::State& state, bool new_leader);
   bool InstallSnapshot(const raft::Snapshot& snapshot);
   void OnCaughtUp();
   std::function<void(std::string)> EndWith(End cause) const;
+  void OnHeartbeat();
   void Housekeep();
+  void RunChecks(CheckPoint point);
 
   const NodeOptions options_;
   const NodeExecutors executors_;
@@ -219,33 +230,29 @@ class Node final : public PeerReceiver, public HeaderSource {
   Cluster cluster_;
   Lessor lessor_;
   std::unique_ptr<WatchHub> hub_;
-  std::unique_ptr<WriteLimits> limits_;
   std::unique_ptr<RaftTransport> transport_;
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<Access> access_;
-  std::unique_ptr<VoterReports> voter_reports_;
-  std::unique_ptr<SharedSettings> shared_settings_;
-  std::unique_ptr<Handover> handover_;
-  std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<ReadReplicaRole> role_;
-  std::unique_ptr<Failover> failover_;
-  std::unique_ptr<JoinRequests> joins_;
-  std::unique_ptr<InitialMemberNotices> initial_member_notices_;
   std::unique_ptr<LeaseKeeper> leases_;
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;
   std::unique_ptr<ClusterVersion> version_;
   std::unique_ptr<Integrity> integrity_;
-  std::unique_ptr<PreferredLeader> preferred_leader_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<EpochKeeper> epoch_;
   std::unique_ptr<OwnMembership> own_membership_;
   std::unique_ptr<V2Guard> v2_guard_;
-  std::unique_ptr<DiskWatch> disk_watch_;
+  std::unique_ptr<VoterReports> voter_reports_;
   std::unique_ptr<Repair> repair_;
+  std::unique_ptr<DiskWatch> disk_watch_;
   std::unique_ptr<ServiceState> service_;
   std::unique_ptr<Problems> problems_;
+  std::unique_ptr<Handover> handover_;
+  std::unique_ptr<MembershipChanges> members_;
+  std::unique_ptr<Failover> failover_;
   std::unique_ptr<PeerRequests> peer_requests_;
+  std::vector<std::pair<CheckPoint, std::function<void()>>> checks_;
 };
 
 }  // namespace kvd::server

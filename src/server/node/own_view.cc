@@ -7,7 +7,7 @@
 
 #include "base/strings.h"
 #include "server/membership/version.h"
-#include "server/node/node.h"
+#include "server/node/cluster/epoch_keeper.h"
 
 namespace kvd::server {
 namespace {
@@ -18,8 +18,8 @@ std::string ApiVersionOfEtcd(const ClusterView& view) {
   return base::StrCat(view.version->major, ".", view.version->minor);
 }
 
-health::MemberFacts ViewOfMember(const Node& node, const PeerNetwork& network, const ClusterView& view,
-                                 const Member& member, const Responses& responses, bool has_asked_all) {
+health::MemberFacts ViewOfMember(const NodeCore& core, const ClusterView& view, const Member& member,
+                                 const Responses& responses, bool has_asked_all) {
   health::MemberFacts facts;
   facts.id = member.id;
   facts.name = member.name;
@@ -28,13 +28,13 @@ health::MemberFacts ViewOfMember(const Node& node, const PeerNetwork& network, c
   facts.is_learner = member.is_learner;
   facts.is_read_replica = member.is_read_replica;
   const auto response = responses.find(member.id);
-  const bool is_connected = network.ActiveSince(member.id).has_value();
+  const bool is_connected = core.network.ActiveSince(member.id).has_value();
   // Read replicas need not reach one another. The voters report one that is down.
   const bool is_out_of_sight = member.is_learner && view.IsLocalLearner();
   if (response == responses.end() && !is_connected && (has_asked_all || !is_out_of_sight)) return facts;
   etcdserverpb::StatusResponse& status = facts.status.emplace();
   // Unless it names its leader, it is taken to follow the same one.
-  status.set_leader(node.replica().driver().leader());
+  status.set_leader(core.replica.driver().leader());
   if (response == responses.end()) {
     if (has_asked_all) facts.unread = "it is connected, but does not respond at its peer URL.";
     return facts;
@@ -64,18 +64,18 @@ void CountVotersOfLeader(uint64_t leader, std::vector<health::MemberFacts>& memb
 
 }  // namespace
 
-health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network, const Responses& responses,
+health::ClusterFacts ViewOfCluster(const NodeCore& core, const EpochKeeper& epoch, const Responses& responses,
                                    bool has_asked_all) {
-  const std::shared_ptr<const ClusterView> view = node.cluster().View();
+  const std::shared_ptr<const ClusterView> view = core.cluster.View();
   health::ClusterFacts facts;
   for (const auto& [id, member] : view->members) {
-    facts.members.push_back(ViewOfMember(node, network, *view, member, responses, has_asked_all));
+    facts.members.push_back(ViewOfMember(core, *view, member, responses, has_asked_all));
     if (const auto response = responses.find(id); response != responses.end() && response->second)
       facts.reports[id] = *response->second;
   }
-  CountVotersOfLeader(node.replica().driver().leader(), facts.members);
+  CountVotersOfLeader(core.replica.driver().leader(), facts.members);
   std::ranges::sort(facts.members, {}, &health::MemberFacts::name);
-  for (const Alarm& alarm : node.alarms().List(AlarmType::kNone)) {
+  for (const Alarm& alarm : core.alarms.List(AlarmType::kNone)) {
     if (!HasEffect(alarm.type)) continue;
     etcdserverpb::AlarmMember& listed = facts.alarms.emplace_back();
     listed.set_memberid(alarm.member);
@@ -86,7 +86,7 @@ health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network,
     return !member.is_learner && member.status && member.status->leader() != 0;
   });
   if (!is_led) facts.read_error = ErrorText(Error::kNoLeader);
-  if (node.epoch().refused_members() > 0) facts.refuser = node.member_id();
+  if (epoch.refused_members() > 0) facts.refuser = core.member_id;
   return facts;
 }
 

@@ -9,17 +9,17 @@
 
 #include "common/health/verdict.h"
 #include "kvdpb/care.pb.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
 
 namespace kvd::server {
 
-class Node;
+class EpochKeeper;
 
 // By the ID of each member that has responded, this one included. Nothing stands for etcd and kvd before 0.4.
 using Responses = std::map<uint64_t, std::optional<kvdpb::Report>>;
 
 // A member without a response still counts as running while it is connected. If `has_asked_all`, its state is unknown.
-health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network, const Responses& responses,
+health::ClusterFacts ViewOfCluster(const NodeCore& core, const EpochKeeper& epoch, const Responses& responses,
                                    bool has_asked_all);
 
 }  // namespace kvd::server

@@ -10,12 +10,8 @@
 #include "base/json.h"
 #include "base/strings.h"
 #include "kvdpb/care.pb.h"
-#include "server/features/preferred_leader/preferred_leader.h"
-#include "server/membership/read_replicas.h"
-#include "server/node/integrity/digest_recorder.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/node/problems.h"
-#include "server/node/repair/repair.h"
 #include "server/node/service_state.h"
 #include "server/node/snapshot_transfer.h"
 
@@ -42,12 +38,8 @@ void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (path == peer_path::kLeave || path == peer_path::kStay)
     return parts_.members.departure().Serve(request, std::move(respond));
   if (path == peer_path::kFiles) return parts_.snapshots.ServeFiles(std::move(respond));
-  if (path == peer_path::kSuccessor) return respond(parts_.failover.ServeNotice(request));
-  if (path == peer_path::kCopy) return respond(parts_.repair.Serve(request));
-  if (path == peer_path::kJoin || path == kJoinAsReplicaPath)
-    return parts_.joins.Serve(request, std::move(respond));
-  if (path == kBecomeReplicaPath) return parts_.joins.ServeBecomeReplica(request, std::move(respond));
-  if (path == peer_path::kLeadership) return parts_.leadership.Serve(request, std::move(respond));
+  if (const auto added = handlers_.find(path); added != handlers_.end())
+    return added->second(request, std::move(respond));
   if (path == peer_path::kHashKv) return ServeHashKv(request, std::move(respond));
   const bool of_leases = path == peer_path::kLeases || path == peer_path::kLeasesInternal;
   const bool allowed =

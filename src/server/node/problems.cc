@@ -12,14 +12,13 @@
 #include "base/utf8.h"
 #include "common/formats/member_word.h"
 #include "kvdpb/care.pb.h"
-#include "server/features/shared_settings/shared_settings.h"
-#include "server/node/disk_watch.h"
-#include "server/node/failover/failover.h"
-#include "server/node/integrity/digest_check.h"
-#include "server/node/node.h"
+#include "server/node/cluster/epoch_keeper.h"
+#include "server/node/integrity/integrity.h"
 #include "server/node/own_view.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/node/repair/repair.h"
+#include "server/node/service_state.h"
+#include "server/node/snapshot_transfer.h"
 
 namespace kvd::server {
 namespace {
@@ -50,108 +49,68 @@ void Describe(const health::ClusterReport& report, kvdpb::Verdict& verdict) {
 }  // namespace
 
 std::string Problems::NameOf(uint64_t member) const {
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  const std::shared_ptr<const ClusterView> view = core_.cluster.View();
   const Member* const found = view->Find(member);
   return found == nullptr || found->name.empty() ? base::HexId(member) : found->name;
 }
 
 health::Condition Problems::Condition() const {
-  health::OwnFacts facts = node_.service().facts();
-  const DigestCheck::Stats digests = node_.integrity().stats();
-  const SpaceGuard& space = node_.space();
-  facts.word = MemberWord(NameOf(node_.member_id()), node_.member_id());
-  facts.damage = node_.repair().damage();
-  facts.awaits_reads = node_.disk_watch().awaits_reads();
-  facts.repair_obstacle = node_.repair().obstacle();
-  facts.is_in_doubt = digests.in_doubt;
-  facts.is_disputed = digests.disputed;
-  facts.has_space_alarm = node_.alarms().IsRaised(AlarmType::kNoSpace);
-  facts.disk_free = space.disk_free();
-  facts.disk_reserve = space.disk_reserve();
-  facts.free_inodes = space.free_inodes();
-  facts.inode_reserve = SpaceGuard::kInodeReserve;
-  facts.database_size = space.db_size();
-  facts.quota = static_cast<uint64_t>(std::max<int64_t>(node_.options().settings.quota_backend_bytes, 0));
+  health::OwnFacts facts = parts_.service.facts(/*with_details=*/true);
+  facts.word = MemberWord(NameOf(core_.member_id), core_.member_id);
   return health::ConditionOf(facts);
 }
 
 kvdpb::Report Problems::Own() const {
-  kvdpb::Report report = node_.service().Describe();
-  const RepairRecord record = node_.repair().record();
+  kvdpb::Report report = parts_.service.Describe();
+  const RepairRecord record = parts_.repair.record();
   report.set_copied_from(record.copied_from);
   report.set_copied_at_index(record.copied_at);
   report.set_repairs(record.repairs);
-  report.set_members_differ(node_.trust() != Trust::kTrusted);
+  report.set_members_differ(parts_.integrity.trust() != Trust::kTrusted);
   const Add add = [&](const char* code, const std::string& what, const std::string& next) {
-    Describe(code, base::StrCat(NameOf(node_.member_id()), " ", what, "."), next, *report.add_problems());
+    Describe(code, base::StrCat(NameOf(core_.member_id), " ", what, "."), next, *report.add_problems());
   };
   for (const health::Condition::Problem& problem : Condition().problems)
     add(problem.code, problem.what, problem.next);
+  for (const Source& source : urgent_sources_) source(add);
   OfPeers(add);
-  for (const auto& source : sources_) source(add);
+  for (const Source& source : sources_) source(add);
   ListUnreached(*report.mutable_details());
   if (fill_details_ != nullptr) fill_details_(*report.mutable_details());
   return report;
 }
 
 void Problems::ListUnreached(kvdpb::Details& details) const {
-  const std::map<uint64_t, VoterReports::Voter> voters = voters_.Copy();
-  for (const Member& member : node_.cluster().View()->Members()) {
-    if (member.id == node_.member_id() || member.is_learner) continue;
-    const std::optional<base::Nanos> since = network_.ActiveSince(member.id);
+  const std::map<uint64_t, VoterReports::Voter> voters = parts_.reports.Copy();
+  for (const Member& member : core_.cluster.View()->Members()) {
+    if (member.id == core_.member_id || member.is_learner) continue;
+    const std::optional<base::Nanos> since = core_.network.ActiveSince(member.id);
     const auto voter = voters.find(member.id);
-    if (!since || !network_.HasOwnStream(member.id) ||
-        (voter != voters.end() && node_.service().KeepsFailing(voter->second, *since)))
+    if (!since || !core_.network.HasOwnStream(member.id) ||
+        (voter != voters.end() && parts_.service.KeepsFailing(voter->second, *since)))
       details.add_unreached(member.id);
   }
 }
 
 void Problems::OfPeers(const Add& add) const {
-  if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
-    add("rivalSuccessor",
-        base::StrCat(
-            "and the member at ", rival,
-            " take different writes (split brain): one side was recovered at other addresses or without "
-            "knowing the other, is a copy, or has begun empty"),
-        std::string(kHowToEndASide));
-  }
-  if (node_.shared_settings().StopsArchive()) {
-    const kvdpb::Duties own = node_.shared_settings().Own();
-    const std::string cause = !own.has_target()             ? "it has no --backup-to"
-                              : own.archive_error().empty() ? "the target does not respond"
-                                                            : own.archive_error();
-    add("archiveStopped", "leads, and cannot write the backup archive: " + cause,
-        own.writer() == kvdpb::Duties::FAILING
-            ? "Repair the target, or give it more space. The archive then goes on by itself."
-            : "Give all members the same --backup-to and --backup-encryption-key-file. Another key, or none, "
-              "needs "
-              "a new target.");
-  } else if (node_.shared_settings().LeaderNeglectsArchive()) {
-    add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
-        "A voter with --backup-to takes over once it reaches all voters. `kvctl move-leader` does not wait "
-        "for that.");
-  } else if (node_.shared_settings().HasOnlyTarget()) {
-    add("archiveStopped", "has --backup-to, but no voter has, so nobody writes the backup archive",
-        "Give all members the same --backup-to.");
-  }
   // A candidate syncs its vote, and so does each voter. Both must fit into the candidate's timeout.
-  const base::Nanos sync = node_.replica().log_writer().slow_writes();
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
-  if (4 * sync > 3 * node_.options().ElectionTimeout() && !view->IsLocalLearner() &&
+  const base::Nanos sync = core_.replica.log_writer().slow_writes();
+  const std::shared_ptr<const ClusterView> view = core_.cluster.View();
+  if (4 * sync > 3 * core_.options.ElectionTimeout() && !view->IsLocalLearner() &&
       std::ranges::count(view->Members(), false, &Member::is_learner) > 1) {
     add("slowVote", "syncs too slowly for an election, so the cluster may find no new leader with its vote",
         "Use a faster disk, or raise --election-timeout on all members to four times the time of a sync.");
   }
   std::set<uint64_t> receivers;
-  for (const auto& [to, sent, bytes] : node_.snapshots().Sending()) {
+  for (const auto& [to, sent, bytes] : parts_.snapshots.Sending()) {
     receivers.insert(to);
     add("sendingSnapshot",
         base::StrCat("is sending a snapshot to ", NameOf(to), ": ", sent >> 20, " of ", bytes >> 20, " MiB"),
         "Wait.");
   }
-  for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
+  for (const RaftDriver::Lag& lag : core_.replica.driver().Lags()) {
     if (lag.time <= kLateAcknowledgement || receivers.contains(lag.follower) ||
-        !network_.ActiveSince(lag.follower))
+        !core_.network.ActiveSince(lag.follower))
       continue;
     add("slowPeer",
         base::StrCat("has a slow peer: ", NameOf(lag.follower), " has acknowledged no entry for ",
@@ -167,31 +126,31 @@ void Problems::Collect(bool with_verdict, std::function<void(const kvdpb::Proble
     Responses responses;
     size_t waiting = 0;
   };
-  std::vector<Member> others = node_.cluster().View()->Members();
+  std::vector<Member> others = core_.cluster.View()->Members();
   std::erase_if(others, [&](const Member& member) {
     // A member of another history is not active, and belongs into the verdict.
     const bool may_respond =
-        network_.ActiveSince(member.id) || (with_verdict && node_.epoch().refused_members() > 0);
-    return member.id == node_.member_id() || !may_respond;
+        core_.network.ActiveSince(member.id) || (with_verdict && parts_.epoch.refused_members() > 0);
+    return member.id == core_.member_id || !may_respond;
   });
   const auto round = std::make_shared<Round>();
-  round->responses[node_.member_id()] = *round->all.add_reports() = Own();
+  round->responses[core_.member_id] = *round->all.add_reports() = Own();
   round->waiting = others.size();
   const auto finish = [this, round, with_verdict, done = std::move(done)] {
     if (with_verdict) {
-      Describe(health::Judge(ViewOfCluster(node_, network_, round->responses, /*has_asked_all=*/true)),
+      Describe(health::Judge(ViewOfCluster(core_, parts_.epoch, round->responses, /*has_asked_all=*/true)),
                *round->all.mutable_verdict());
     }
     done(round->all);
   };
   if (others.empty()) return finish();
   for (const Member& member : others) {
-    network_.Ask(
+    core_.network.Ask(
         member.peer_urls,
         {"GET", std::string(peer_path::kProblems), {}, with_verdict ? kVerdictTimeout : kReportTimeout},
         [this, round, finish, id = member.id](const absl::StatusOr<PeerAnswer>& response) {
           const base::MutexLock lock(round->mutex);
-          if (auto report = node_.service().Decode(id, response)) {
+          if (auto report = DecodeReport(core_.cluster_id, id, response)) {
             round->responses[id] = *round->all.add_reports() = *std::move(report);
           } else if (response.ok() && response->status == 404) {
             round->responses[id] = std::nullopt;
@@ -202,17 +161,16 @@ void Problems::Collect(bool with_verdict, std::function<void(const kvdpb::Proble
 }
 
 health::ClusterReport Problems::OwnVerdict() const {
-  Responses responses = {{node_.member_id(), Own()}};
-  for (const auto& [id, voter] : voters_.Copy()) {
-    if (node_.background().clock().Monotonic() >= voter.valid_until) continue;
+  Responses responses = {{core_.member_id, Own()}};
+  for (const auto& [id, voter] : parts_.reports.Copy()) {
+    if (core_.executors.background.clock().Monotonic() >= voter.valid_until) continue;
     responses[id] = voter.report == nullptr ? std::nullopt : std::optional(*voter.report);
   }
-  const health::ClusterFacts facts = ViewOfCluster(node_, network_, responses, /*has_asked_all=*/false);
+  const health::ClusterFacts facts = ViewOfCluster(core_, parts_.epoch, responses, /*has_asked_all=*/false);
   health::ClusterReport verdict = health::Judge(facts);
   std::erase_if(verdict.problems, [&](const health::ClusterReport::Problem& problem) {
     const auto report = facts.reports.find(problem.member);
-    return problem.member != node_.member_id() && report != facts.reports.end() &&
-           report->second.has_details();
+    return problem.member != core_.member_id && report != facts.reports.end() && report->second.has_details();
   });
   return verdict;
 }

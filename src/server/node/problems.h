@@ -1,8 +1,8 @@
 // What is wrong with this member, each problem with its next step: those of its condition (health/condition.h), and
 // those of its dealings with others. `kvctl status`, the page and the metrics show them.
 //
-// Thread-safety: AddSource and SetDetails before the node starts; the rest on any thread. Nothing waits for the disk. Ownership:
-// borrows the node, the network and the reports.
+// Thread-safety: add sources and details before the node starts; the rest on any thread. Nothing waits for the disk.
+// Ownership: borrows everything.
 #pragma once
 
 #include <functional>
@@ -11,23 +11,34 @@
 
 #include "common/health/condition.h"
 #include "common/health/verdict.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
 #include "server/node/voter_reports.h"
 
 namespace kvd::server {
 
-class Node;
+class EpochKeeper;
+class Integrity;
+class Repair;
+class ServiceState;
 
 class Problems {
  public:
   // `code` is listed in docs/kvctl.md, and never changes. `what` continues the name of the member.
   using Add = std::function<void(const char* code, const std::string& what, const std::string& next)>;
+  using Source = std::function<void(const Add&)>;
+  struct Parts {
+    const ServiceState& service;
+    const VoterReports& reports;
+    const EpochKeeper& epoch;
+    const Integrity& integrity;
+    const Repair& repair;
+    SnapshotTransfer& snapshots;
+  };
+  Problems(const NodeCore& core, const Parts& parts) : core_(core), parts_(parts) {}
 
-  Problems(Node& node, PeerNetwork& network, const VoterReports& voters)
-      : node_(node), network_(network), voters_(voters) {}
-
-  // For the parts of a member outside its node.
-  void AddSource(std::function<void(const Add&)> source) { sources_.push_back(std::move(source)); }
+  // The problems of a source come last. Those of an urgent one come right after those of the member's condition.
+  void AddSource(Source source) { sources_.push_back(std::move(source)); }
+  void AddUrgentSource(Source source) { urgent_sources_.push_back(std::move(source)); }
   void SetDetails(std::function<void(kvdpb::Details&)> fill) { fill_details_ = std::move(fill); }
 
   // As ServiceState::condition, with all its problems.
@@ -44,11 +55,10 @@ class Problems {
   void ListUnreached(kvdpb::Details& details) const;
   std::string NameOf(uint64_t member) const;
 
-  Node& node_;
-  PeerNetwork& network_;
-  const VoterReports& voters_;
+  const NodeCore core_;
+  const Parts parts_;
   std::function<void(kvdpb::Details&)> fill_details_;
-  std::vector<std::function<void(const Add&)>> sources_;
+  std::vector<Source> urgent_sources_, sources_;
 };
 
 }  // namespace kvd::server

@@ -7,16 +7,17 @@
 #include "base/mutant.h"
 #include "common/health/condition.h"
 #include "kvdpb/care.pb.h"
-#include "server/features/shared_settings/shared_settings.h"
 #include "server/membership/version.h"
+#include "server/node/cluster/epoch_keeper.h"
+#include "server/node/cluster/own_membership.h"
+#include "server/node/cluster/read_replica_role.h"
 #include "server/node/cluster/silent_peers.h"
-#include "server/node/disk_watch.h"
-#include "server/node/handover/handover.h"
-#include "server/node/node.h"
-#include "server/node/repair/repair.h"
+#include "server/node/lease_keeper.h"
+#include "server/node/space_guard.h"
 #include "server/node/unapplied_auth.h"
 #include "server/node/v2_guard.h"
 #include "server/replica/fence.h"
+#include "server/watch/watch_hub.h"
 
 namespace kvd::server {
 namespace {
@@ -31,12 +32,10 @@ constexpr base::Nanos kUntilIdle = std::chrono::seconds(10);
 
 }  // namespace
 
-ServiceState::ServiceState(Node& node, VoterReports& reports, V2Guard& v2_guard, base::Executor& consensus)
-    : node_(node),
-      reports_(reports),
-      v2_guard_(v2_guard),
-      consensus_(consensus),
-      election_(node.options().ElectionTimeout()),
+ServiceState::ServiceState(const NodeCore& core, Parts parts)
+    : core_(core),
+      parts_(std::move(parts)),
+      election_(core.options.ElectionTimeout()),
       comparison_(Comparison()) {}
 
 void ServiceState::Observe(std::function<void(ServicePhase)> on_change) {
@@ -50,7 +49,7 @@ void ServiceState::OnReady() {
 }
 
 bool ServiceState::auth_in_doubt() const {
-  return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !node_.own_membership().ready();
+  return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !parts_.own_membership.ready();
 }
 
 base::Nanos ServiceState::database_wait() const {
@@ -59,41 +58,43 @@ base::Nanos ServiceState::database_wait() const {
 }
 
 base::Nanos ServiceState::stalled_for() const {
-  return std::max(database_wait(), node_.replica().log_writer().waiting_for());
+  return std::max(database_wait(), core_.replica.log_writer().waiting_for());
 }
 
-health::OwnFacts ServiceState::facts() const {
-  const Replica& replica = node_.replica();
+base::Nanos ServiceState::time_without_leader() const {
+  const std::optional<base::Nanos> since = core_.replica.driver().no_leader_since();
+  return std::max(since ? core_.executors.background.clock().Monotonic() - *since : base::Nanos(0),
+                  parts_.role.time_without_leader());
+}
+
+health::OwnFacts ServiceState::facts(bool with_details) const {
+  const Replica& replica = core_.replica;
   const Comparison others = comparison_;
-  return {.election_timeout = election_,
-          .request_timeout = node_.options().RequestTimeout(),
-          .is_embedded = !node_.options().leaves_without_space,
-          .is_read_replica = node_.role().enabled(),
-          .has_caught_up = ready_,
-          .found_no_quorum = without_quorum_,
-          .is_stopping = withdrawn_,
-          .was_out_of_service = phase() == ServicePhase::kOutOfService,
-          .has_leader = replica.has_leader(),
-          .is_leader = replica.is_leader(),
-          .displacement = node_.disk_watch().displacement(),
-          .is_halted = replica.applier().halted(),
-          .wants_repair = node_.repair().wanted(),
-          .is_being_repaired = node_.repair().running(),
-          .differs = node_.trust() == Trust::kDiffers,
-          .log_wait = replica.log_writer().waiting_for(),
-          .database_wait = database_wait(),
-          .slow_sync = replica.log_writer().slow_writes(),
-          .log_is_full = replica.log_writer().is_full(),
-          .database_is_full = node_.space().database_waits(),
-          .refuses_puts = node_.space().disk_nearly_full(),
-          .others_serve = others.others_serve,
-          .others_work = others.others_work,
-          .is_behind = others.is_behind,
-          .writes_wait = others.writes_wait,
-          .majority_has_space = others.majority_has_space,
-          .misses_leader = others.misses_leader,
-          .renewals_wait = others.renewals_wait,
-          .is_missed_as_leader = others.is_missed_as_leader};
+  health::OwnFacts facts{.election_timeout = election_,
+                         .request_timeout = core_.options.RequestTimeout(),
+                         .is_embedded = !core_.options.leaves_without_space,
+                         .is_read_replica = parts_.role.enabled(),
+                         .has_caught_up = ready_,
+                         .found_no_quorum = without_quorum_,
+                         .is_stopping = withdrawn_,
+                         .was_out_of_service = phase() == ServicePhase::kOutOfService,
+                         .has_leader = replica.has_leader(),
+                         .is_leader = replica.is_leader(),
+                         .is_halted = replica.applier().halted(),
+                         .log_wait = replica.log_writer().waiting_for(),
+                         .database_wait = database_wait(),
+                         .slow_sync = replica.log_writer().slow_writes(),
+                         .log_is_full = replica.log_writer().is_full(),
+                         .others_serve = others.others_serve,
+                         .others_work = others.others_work,
+                         .is_behind = others.is_behind,
+                         .writes_wait = others.writes_wait,
+                         .majority_has_space = others.majority_has_space,
+                         .misses_leader = others.misses_leader,
+                         .renewals_wait = others.renewals_wait,
+                         .is_missed_as_leader = others.is_missed_as_leader};
+  parts_.add_facts(facts, with_details);
+  return facts;
 }
 
 health::Condition ServiceState::condition() const {
@@ -103,36 +104,28 @@ health::Condition ServiceState::condition() const {
 kvdpb::Report ServiceState::Describe() const {
   const health::Condition now = condition();
   kvdpb::Report report;
-  report.set_cluster_id(node_.cluster_id());
-  report.set_member_id(node_.member_id());
-  report.set_applied_index(node_.replica().applier().applied_index());
+  report.set_cluster_id(core_.cluster_id);
+  report.set_member_id(core_.member_id);
+  report.set_applied_index(core_.replica.applier().applied_index());
   report.set_serves(phase() == ServicePhase::kServing);
   report.set_fitness(now.fitness);
   kvdpb::Details& details = *report.mutable_details();
   details.set_release(std::string(KvdVersion()));
-  details.set_history(node_.epoch().id());
-  details.set_leader(node_.replica().driver().leader());
+  details.set_history(parts_.epoch.id());
+  details.set_leader(core_.replica.driver().leader());
   // Above its quota, a read replica raises no alarm that would show it.
-  details.set_takes_writes(now.takes_writes && !(node_.role().enabled() && node_.space().WouldExceed(0)));
+  details.set_takes_writes(now.takes_writes && !(parts_.role.enabled() && parts_.space.WouldExceed(0)));
   details.set_log_works(now.log_works);
   details.set_misses_leader(!now.leader_failure.empty());
-  *details.mutable_duties() = node_.shared_settings().Own();
+  parts_.add_details(details);
   return report;
 }
 
-std::optional<kvdpb::Report> ServiceState::Decode(uint64_t member,
-                                                  const absl::StatusOr<PeerAnswer>& response) const {
-  kvdpb::Report report;
-  const bool valid = response.ok() && response->status == 200 && report.ParseFromString(response->body) &&
-                     report.cluster_id() == node_.cluster_id() && report.member_id() == member;
-  return valid ? std::optional(report) : std::nullopt;
-}
-
-void ServiceState::Check() {
-  const raft::Index applied = node_.replica().applier().applied_index();
+bool ServiceState::Check() {
+  const raft::Index applied = core_.replica.applier().applied_index();
   const bool moved = std::exchange(applied_, applied) != applied;
   if (moved) moved_at_ = Now();
-  if (applied >= node_.replica().driver().commit()) {
+  if (applied >= core_.replica.driver().commit()) {
     apply_waits_since_ = base::Nanos(0);
   } else if (moved || apply_waits_since_.load() == base::Nanos(0)) {
     apply_waits_since_ = Now();
@@ -143,14 +136,16 @@ void ServiceState::Check() {
   const health::Condition now = health::ConditionOf(own);
   AskVoters(has_open_goal || now.phase == ServicePhase::kOutOfService || now.should_yield ||
             own.writes_wait || (own.refuses_puts && !own.is_embedded) || stalled_for() > election_ / 2);
-  if (now.should_yield) node_.handover().YieldToFitter();
-  node_.handover().FollowArchive();
+  return now.should_yield;
+}
+
+void ServiceState::UpdatePhase() {
   if (!ready_) CheckQuorum();
   Publish();
 }
 
 ServiceState::Comparison ServiceState::CompareWithVoters() {
-  const Replica& replica = node_.replica();
+  const Replica& replica = core_.replica;
   // Voters that stall too, or have no quorum, are no better. Once this member has left, a pause of theirs does not bring it
   // back.
   const auto works = [is_out = phase() == ServicePhase::kOutOfService,
@@ -161,7 +156,7 @@ ServiceState::Comparison ServiceState::CompareWithVoters() {
   };
   Comparison comparison;
   comparison.others_serve = CountServing([](const Voter&) { return true; }) > 0 &&
-                            node_.time_without_leader() < kTimeoutsWithoutQuorum * election_;
+                            time_without_leader() < kTimeoutsWithoutQuorum * election_;
   comparison.others_work =
       MostServing([](const Voter& voter) { return voter.fitness == kvdpb::Report::FIT; });
   comparison.is_behind =
@@ -170,7 +165,7 @@ ServiceState::Comparison ServiceState::CompareWithVoters() {
   if (KVD_MUTANT("all_stalled_members_leave") && ready_ && stalled_for() > election_)
     comparison.is_behind = true;
   comparison.writes_wait = replica.has_leader() && replica.proposals().LongestWait(Now()) > election_ / 2;
-  comparison.majority_has_space = node_.space().disk_nearly_full() && MajorityHasSpace();
+  comparison.majority_has_space = parts_.space.disk_nearly_full() && MajorityHasSpace();
   CheckWayToLeader(comparison);
   return comparison;
 }
@@ -181,35 +176,35 @@ bool ServiceState::KeepsFailing(const Voter& voter, base::Nanos start) const {
 
 // Raft's streams stay open when a firewall begins to drop new connections, or when a peer URL has become wrong.
 void ServiceState::CheckWayToLeader(Comparison& comparison) {
-  const uint64_t leader = node_.replica().driver().leader();
+  const uint64_t leader = core_.replica.driver().leader();
   // Failures from before count for nothing: the member may have been down.
   if (std::exchange(leader_, leader) != leader) leader_since_ = Now();
   int followers = 0, missing = 0;
-  for (const auto& [id, voter] : reports_.voters()) {
+  for (const auto& [id, voter] : parts_.reports.voters()) {
     if (id == leader && KeepsFailing(voter, leader_since_)) {
       comparison.misses_leader = true;
       comparison.renewals_wait =
-          node_.leases().forwarded_at() >= std::max(*voter.failing_since, leader_since_);
+          parts_.leases.forwarded_at() >= std::max(*voter.failing_since, leader_since_);
     }
     if (Now() >= voter.valid_until) continue;
     ++followers;
     if (voter.report != nullptr && voter.report->details().misses_leader() &&
-        voter.report->details().leader() == node_.member_id())
+        voter.report->details().leader() == core_.member_id)
       ++missing;
   }
-  comparison.is_missed_as_leader = leader == node_.member_id() && 2 * missing > followers;
+  comparison.is_missed_as_leader = leader == core_.member_id && 2 * missing > followers;
 }
 
 // The same rule takes a member out and brings it back: it has to apply in time what the others have applied. Returns
 // whether a goal is open.
 bool ServiceState::FollowGoals() {
   // The report that sets a goal can come at the very beginning of a stall, which must not shorten it.
-  const base::Nanos waited = std::max(stalled_for(), node_.replica().proposals().LongestWait(Now()));
+  const base::Nanos waited = std::max(stalled_for(), core_.replica.proposals().LongestWait(Now()));
   const base::Nanos to_notice =
       phase() == ServicePhase::kServing ? std::max(election_ / 2 - waited, base::Nanos(0)) : base::Nanos(0);
   const base::Nanos until = Now() + to_notice + election_ + kBeforeLeaving;
   bool is_open = false;
-  for (const auto& [id, voter] : reports_.voters()) {
+  for (const auto& [id, voter] : parts_.reports.voters()) {
     Goal& goal = goals_[id];
     const bool reached = applied_ >= goal.index;
     if (reached || Now() >= goal.until) goal = {voter.applied, until, !reached};
@@ -220,15 +215,15 @@ bool ServiceState::FollowGoals() {
 
 // A member behind a slow link makes steady progress. If its clients only read, nothing else shows how late it is.
 void ServiceState::AskVoters(bool is_urgent) {
-  const bool sleeps = !node_.options().leaves_without_space && Now() > moved_at_ + kUntilIdle;
+  const bool sleeps = !core_.options.leaves_without_space && Now() > moved_at_ + kUntilIdle;
   if (is_urgent ? Now() < asked_at_ + election_ / 4 : sleeps || Now() < asked_at_ + election_) return;
   asked_at_ = Now();
-  reports_.Ask();
+  parts_.reports.Ask();
 }
 
 int ServiceState::CountServing(absl::FunctionRef<bool(const Voter&)> counts) const {
   int count = 0;
-  for (const auto& [id, voter] : reports_.voters()) {
+  for (const auto& [id, voter] : parts_.reports.voters()) {
     if (Now() < voter.valid_until && voter.serves && counts(voter)) ++count;
   }
   return count;
@@ -240,7 +235,7 @@ bool ServiceState::MostServing(absl::FunctionRef<bool(const Voter&)> counts) con
 
 // Otherwise the clients need this member, to delete keys and compact.
 bool ServiceState::MajorityHasSpace() const {
-  const auto voters = std::ranges::count(node_.cluster().View()->Members(), false, &Member::is_learner);
+  const auto voters = std::ranges::count(core_.cluster.View()->Members(), false, &Member::is_learner);
   // A voter that stalls does not report its disk space. It is no reason to leave, and none to return.
   const auto has_space = [had = comparison_.load().majority_has_space](const Voter& voter) {
     return voter.fitness == kvdpb::Report::FIT || (had && voter.fitness == kvdpb::Report::UNABLE);
@@ -250,17 +245,17 @@ bool ServiceState::MajorityHasSpace() const {
 
 // The member's data must be those of its cluster at some point in time, and the newest that it knows of.
 void ServiceState::CheckQuorum() {
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
-  if (node_.time_without_leader() < kTimeoutsWithoutQuorum * election_ ||
-      applied_ < node_.replica().driver().commit() || !HasRun(view->Find(view->local_id)) ||
-      !v2_guard_.HasAccepted() || IsFenced(node_.lessor(), view->local_id)) {
+  const std::shared_ptr<const ClusterView> view = core_.cluster.View();
+  if (time_without_leader() < kTimeoutsWithoutQuorum * election_ ||
+      applied_ < core_.replica.driver().commit() || !HasRun(view->Find(view->local_id)) ||
+      !parts_.v2_guard.HasAccepted() || IsFenced(core_.lessor, view->local_id)) {
     without_quorum_ = false;
     return;
   }
   // Only a leader changes the log, and a leader ends this phase. So the log is read once for each phase.
   if (without_quorum_) return;
-  node_.replica().driver().WithLog([this](const raft::MemoryLog& log) {
-    unapplied_auth_ = HasUnappliedAuthChange(node_, log);
+  core_.replica.driver().WithLog([this](const raft::MemoryLog& log) {
+    unapplied_auth_ = HasUnappliedAuthChange(core_.replica, core_.auth, log);
     without_quorum_ = true;
     KVD_LOG(kWarn,
             unapplied_auth_
@@ -272,7 +267,7 @@ void ServiceState::CheckQuorum() {
                 : "this member finds no quorum; it serves its status and backups only. A backup "
                   "lacks the entries of "
                   "the log that are not known to be committed",
-            {"commit-index", node_.replica().driver().commit()}, {"last-index", log.LastIndex()});
+            {"commit-index", core_.replica.driver().commit()}, {"last-index", log.LastIndex()});
     Publish();
   });
 }
@@ -291,15 +286,15 @@ void ServiceState::Publish() {
     for (const auto& on_change : observers_) on_change(next.phase);
     if (before == next.phase) return;
     const bool is_out = next.phase == ServicePhase::kOutOfService;
-    node_.replica().driver().SetReluctant(is_out);
+    core_.replica.driver().SetReluctant(is_out);
     if (before == ServicePhase::kOutOfService) KVD_LOG(kInfo, "this member is back in service");
     if (!is_out) return;
     KVD_LOG(kWarn, "this member is out of service; it keeps voting if its log works", {"cause", next.cause},
             {"advice", "kvctl status"});
     fails_waiting_calls = next.fails_waiting_calls;
   }
-  node_.watch_hub().EndStreams(absl::StatusCode::kUnavailable, ErrorText(Error::kOutOfService));
-  if (fails_waiting_calls) node_.replica().FailWaiting();
+  parts_.watch_hub.EndStreams(absl::StatusCode::kUnavailable, ErrorText(Error::kOutOfService));
+  if (fails_waiting_calls) core_.replica.FailWaiting();
 }
 
 }  // namespace kvd::server

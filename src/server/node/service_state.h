@@ -5,8 +5,8 @@
 // It compares itself with the other voters (voter_reports.h) once in an election timeout, and more often while
 // something is wrong. Nothing here uses the disk, or an executor that does.
 //
-// Thread-safety: Check on the consensus executor; the rest on any thread. Ownership: borrows everything; the executors
-// must have stopped before it is destroyed.
+// Thread-safety: Check and UpdatePhase on the consensus executor; the rest on any thread. Ownership: borrows
+// everything; the executors must have stopped before it is destroyed.
 #pragma once
 
 #include <atomic>
@@ -22,12 +22,13 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "common/formats/service_phase.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
 #include "server/node/voter_reports.h"
 
 namespace kvdpb {
+class Details;
 class Report;
-}
+}  // namespace kvdpb
 
 namespace kvd::health {
 struct Condition;
@@ -36,17 +37,38 @@ struct OwnFacts;
 
 namespace kvd::server {
 
-class Node;
+class EpochKeeper;
+class LeaseKeeper;
+class OwnMembership;
+class ReadReplicaRole;
+class SpaceGuard;
 class V2Guard;
+class WatchHub;
 
 class ServiceState {
  public:
-  ServiceState(Node& node, VoterReports& reports, V2Guard& v2_guard, base::Executor& consensus);
+  struct Parts {
+    const EpochKeeper& epoch;
+    const OwnMembership& own_membership;
+    const ReadReplicaRole& role;
+    const LeaseKeeper& leases;
+    const SpaceGuard& space;
+    V2Guard& v2_guard;
+    VoterReports& reports;
+    WatchHub& watch_hub;
+    // Adds the facts about the disk and the data.
+    std::function<void(health::OwnFacts&, bool with_details)> add_facts;
+    // Adds what the features tell the other members.
+    std::function<void(kvdpb::Details&)> add_details;
+  };
+  ServiceState(const NodeCore& core, Parts parts);
 
   // `on_change` is called when phase() or leaves_clients_to_others() has changed, and must not block.
   void Observe(std::function<void(ServicePhase)> on_change);
-  // To be called at each heartbeat.
-  void Check();
+  // Call both at each heartbeat, in this order. Check compares this member with the other voters, and returns whether it
+  // should step down.
+  bool Check();
+  void UpdatePhase();
   // The member has caught up after its start.
   void OnReady();
   // The member is about to stop.
@@ -55,8 +77,10 @@ class ServiceState {
   ServicePhase phase() const { return phase_.load(std::memory_order_acquire); }
   // Whether the member is out of service, and knows a voter that serves.
   bool leaves_clients_to_others() const { return shuns_; }
-  // Without those that only the texts of problems need.
-  health::OwnFacts facts() const;
+  // How long this member has known no leader; 0 while it knows one.
+  base::Nanos time_without_leader() const;
+  // Only the texts of problems need the details.
+  health::OwnFacts facts(bool with_details = false) const;
   // As of now. Its phase may be a heartbeat ahead of phase().
   health::Condition condition() const;
   // Whether the requests to this voter have failed for so long since `start` that it is no accident.
@@ -67,8 +91,6 @@ class ServiceState {
   base::Nanos stalled_for() const;
   // Without the problems.
   kvdpb::Report Describe() const;
-  // Nothing unless this is the report of `member`.
-  std::optional<kvdpb::Report> Decode(uint64_t member, const absl::StatusOr<PeerAnswer>& response) const;
 
  private:
   using Voter = VoterReports::Voter;
@@ -100,12 +122,10 @@ class ServiceState {
   bool MajorityHasSpace() const;
   void CheckQuorum();
   void Publish();
-  base::Nanos Now() const { return consensus_.clock().Monotonic(); }
+  base::Nanos Now() const { return core_.executors.consensus.clock().Monotonic(); }
 
-  Node& node_;
-  VoterReports& reports_;
-  V2Guard& v2_guard_;
-  base::Executor& consensus_;
+  const NodeCore core_;
+  const Parts parts_;
   const base::Nanos election_;
 
   // Consensus executor.

@@ -80,6 +80,8 @@ class SpaceGuard {
   // The free bytes of the database's volume or that of the log, whichever has fewer. Nothing if the file system does not tell.
   std::optional<uint64_t> disk_free() const;
   bool disk_nearly_full() const { return disk_nearly_full_.load(std::memory_order_acquire); }
+  // The database has reached its quota, or the disk is nearly full.
+  bool has_no_space() const { return alarms_.IsRaised(AlarmType::kNoSpace) || disk_nearly_full(); }
   // Below this free space, disk_nearly_full() is true.
   uint64_t disk_reserve() const;
   // As disk_free and disk_reserve, for inodes. The reserve is for the files of some flushes and a compaction.

@@ -1,7 +1,7 @@
 #include "server/node/unapplied_auth.h"
 
 #include "server/disk/log_membership.h"
-#include "server/node/node.h"
+#include "server/replica/replica.h"
 #include "server/requests/log_entry.h"
 
 namespace kvd::server {
@@ -30,10 +30,10 @@ bool ChangesPermissions(RequestField field, bool auth_enabled) {
 
 }  // namespace
 
-bool HasUnappliedAuthChange(const Node& node, const raft::MemoryLog& log) {
-  const raft::Index applied(node.replica().applier().applied_index());
+bool HasUnappliedAuthChange(const Replica& replica, const AuthStore& auth, const raft::MemoryLog& log) {
+  const raft::Index applied(replica.applier().applied_index());
   if (applied + 1 < log.FirstIndex()) return true;  // some entries are only on disk
-  const bool auth_enabled = node.auth().enabled();
+  const bool auth_enabled = auth.enabled();
   for (const raft::Entry& entry : EntriesBetween(log, applied, log.LastIndex())) {
     LogRequest request;
     if (entry.type == raft::EntryType::kNormal && DecodeLogEntry(entry.data.view(), &request) &&

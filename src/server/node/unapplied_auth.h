@@ -10,9 +10,10 @@ class MemoryLog;
 
 namespace kvd::server {
 
-class Node;
+class AuthStore;
+class Replica;
 
 // Also true if some entries that are not applied are only on disk.
-bool HasUnappliedAuthChange(const Node& node, const raft::MemoryLog& log);
+bool HasUnappliedAuthChange(const Replica& replica, const AuthStore& auth, const raft::MemoryLog& log);
 
 }  // namespace kvd::server

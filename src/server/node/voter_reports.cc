@@ -6,10 +6,18 @@
 #include <utility>
 
 #include "kvdpb/care.pb.h"
-#include "server/node/node.h"
+#include "server/node/cluster/epoch_keeper.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
+
+std::optional<kvdpb::Report> DecodeReport(uint64_t cluster_id, uint64_t member,
+                                          const absl::StatusOr<PeerAnswer>& response) {
+  kvdpb::Report report;
+  const bool valid = response.ok() && response->status == 200 && report.ParseFromString(response->body) &&
+                     report.cluster_id() == cluster_id && report.member_id() == member;
+  return valid ? std::optional(report) : std::nullopt;
+}
 
 base::Nanos VoterReports::Voter::FailingFor(base::Nanos start, base::Nanos now) const {
   if (!failing_since || now >= failure_valid_until) return base::Nanos(0);
@@ -17,7 +25,7 @@ base::Nanos VoterReports::Voter::FailingFor(base::Nanos start, base::Nanos now) 
 }
 
 base::Nanos VoterReports::Now() const {
-  return node_.consensus().clock().Monotonic();
+  return core_.executors.consensus.clock().Monotonic();
 }
 
 std::map<uint64_t, VoterReports::Voter> VoterReports::Copy() const {
@@ -26,22 +34,23 @@ std::map<uint64_t, VoterReports::Voter> VoterReports::Copy() const {
 }
 
 void VoterReports::Ask() {
-  for (const Member& member : node_.cluster().View()->Members()) {
-    if (member.id == node_.member_id() || member.is_learner) continue;
+  for (const Member& member : core_.cluster.View()->Members()) {
+    if (member.id == core_.member_id || member.is_learner) continue;
     Voter& voter = voters_.try_emplace(member.id, Voter{.id = member.id}).first->second;
     if (std::exchange(voter.asking, true)) continue;
     // After a failure, the request gets as much time as a renewal: the voter may only be far away.
     const base::Nanos timeout =
-        voter.failing_since ? node_.options().RequestTimeout() : node_.options().ElectionTimeout();
-    network_.Ask(member.peer_urls, {"GET", std::string(peer_path::kState), {}, timeout},
-                 [this, id = member.id, now = Now()](const absl::StatusOr<PeerAnswer>& response) {
-                   node_.consensus().Post([this, id, now, response] { OnResponse(id, now, response); });
-                 });
+        voter.failing_since ? core_.options.RequestTimeout() : core_.options.ElectionTimeout();
+    core_.network.Ask(
+        member.peer_urls, {"GET", std::string(peer_path::kState), {}, timeout},
+        [this, id = member.id, now = Now()](const absl::StatusOr<PeerAnswer>& response) {
+          core_.executors.consensus.Post([this, id, now, response] { OnResponse(id, now, response); });
+        });
   }
 }
 
 void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::StatusOr<PeerAnswer>& response) {
-  const base::Nanos election = node_.options().ElectionTimeout();
+  const base::Nanos election = core_.options.ElectionTimeout();
   Voter& voter = voters_[id];
   voter.asking = false;
   // Any other status is that of a proxy, or of a member that refuses this one.
@@ -50,7 +59,7 @@ void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::Sta
   } else {
     voter.failing_since = voter.failing_since.value_or(asked_at);
     voter.failed_at = Now();
-    voter.failure_valid_until = Now() + node_.options().RequestTimeout() + 2 * election;
+    voter.failure_valid_until = Now() + core_.options.RequestTimeout() + 2 * election;
   }
   const auto take = [&](uint64_t applied, int fitness, bool serves) {
     voter.responded_at = Now();
@@ -59,17 +68,17 @@ void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::Sta
     voter.fitness = fitness;
     voter.serves = serves;
   };
-  if (std::optional<kvdpb::Report> report = node_.service().Decode(id, response)) {
+  if (std::optional<kvdpb::Report> report = DecodeReport(core_.cluster_id, id, response)) {
     // The index of another history says nothing about this member, and its members cannot take over its clients.
-    const uint64_t epoch = report->details().history(), own = node_.epoch().id();
+    const uint64_t epoch = report->details().history(), own = epoch_.id();
     const bool is_related = epoch == 0 || own == 0 || epoch == own;
     take(is_related ? report->applied_index() : 0, report->fitness(), is_related && report->serves());
     voter.report = std::make_shared<const kvdpb::Report>(*std::move(report));
   } else if (response.ok() && response->status == 404) {
     // etcd and kvd before 0.4 say nothing. They are taken to apply the committed entries that they have.
-    take(node_.replica().state().commit, kvdpb::Report::FIT, true);
+    take(core_.replica.state().commit, kvdpb::Report::FIT, true);
     voter.report = nullptr;
-    for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
+    for (const RaftDriver::Lag& lag : core_.replica.driver().Lags()) {
       if (lag.follower == id && lag.time > election / 2) voter.fitness = kvdpb::Report::UNABLE;
     }
   }

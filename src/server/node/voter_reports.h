@@ -1,8 +1,8 @@
 // What the other voters have last said about their state (peer_path::kState). Nothing is sent unless Ask is called.
 // The requests take the same way as forwarded renewals of leases, so their failures show that those fail.
 //
-// Thread-safety: Copy on any thread; the rest on the consensus executor. Times are monotonic. Ownership: borrows the
-// node and the network; the executors must have stopped before it is destroyed.
+// Thread-safety: Copy on any thread; the rest on the consensus executor. Times are monotonic. Ownership: borrows
+// everything; the executors must have stopped before it is destroyed.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
 
 namespace kvdpb {
 class Report;
@@ -20,7 +20,11 @@ class Report;
 
 namespace kvd::server {
 
-class Node;
+class EpochKeeper;
+
+// Returns nothing unless the response is the report of this member of this cluster.
+std::optional<kvdpb::Report> DecodeReport(uint64_t cluster_id, uint64_t member,
+                                          const absl::StatusOr<PeerAnswer>& response);
 
 class VoterReports {
  public:
@@ -41,7 +45,7 @@ class VoterReports {
     bool serves = false;
   };
 
-  VoterReports(Node& node, PeerNetwork& network) : node_(node), network_(network) {}
+  VoterReports(const NodeCore& core, const EpochKeeper& epoch) : core_(core), epoch_(epoch) {}
 
   // Asks each voter that owes no response. A request that fails leaves the last report in place.
   void Ask();
@@ -53,8 +57,8 @@ class VoterReports {
   void OnResponse(uint64_t id, base::Nanos asked_at, const absl::StatusOr<PeerAnswer>& response);
   base::Nanos Now() const;
 
-  Node& node_;
-  PeerNetwork& network_;
+  const NodeCore core_;
+  const EpochKeeper& epoch_;
   std::map<uint64_t, Voter> voters_;
   mutable base::Mutex mutex_;
   std::map<uint64_t, Voter> published_ ABSL_GUARDED_BY(mutex_);

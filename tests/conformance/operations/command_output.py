@@ -82,6 +82,7 @@ class Tool:
 
 def check_codes_are_documented():
     files = [*ROOT.glob("tools/kvctl/status/*.cc"), *ROOT.glob("src/server/member/*.cc"), *ROOT.glob("src/common/health/*.cc"),
+             *ROOT.glob("src/server/features/archive_writer/*.cc"), *ROOT.glob("src/server/node/failover/*.cc"),
              ROOT / "src/server/node/problems.cc"]
     source = "".join(file.read_text() for file in files)
     listed = set(re.findall(r"`(\w+)`(?=.* \| )", section("kvctl", "Problem codes")))

@@ -61,7 +61,6 @@ MemberProcess::~MemberProcess() {
 
 void MemberProcess::StopNode() {
   for (const std::unique_ptr<MemberExecutor>& executor : executors_) executor->Stop();
-  archiver_.reset();
   node_.reset();
   member_disk_.reset();
 }
@@ -153,8 +152,9 @@ absl::Status MemberProcess::Start() {
                                         &bulk};
   endpoint_ = std::make_shared<PeerEndpoint>(surroundings_.network, machine_,
                                              config_.advertise_peer_urls.front().ToString(), disk_.fs());
-  node_ = std::make_unique<server::Node>(std::move(options), executors, *member_disk_,
-                                         std::move(opened->state), opened->members, *endpoint_, NodeEvents());
+  node_ = std::make_unique<server::NodeWithFeatures>(std::move(options), executors, *member_disk_,
+                                                     std::move(opened->state), opened->members, *endpoint_,
+                                                     NodeEvents());
   if (absl::Status loaded = node_->Load(); !loaded.ok()) return loaded;
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   if (end_) return end_->why;
@@ -186,12 +186,12 @@ void MemberProcess::StartArchiver() {
   const auto run_others = [this](const base::Notification& response) {
     while (!response.HasBeenNotified()) world_.scheduler().RunOne();
   };
-  archiver_ = std::make_unique<server::BackupWriter>(
-      config_,
-      server::archive::MakeFileTarget(surroundings_.archive, kArchiveDirectory, 0,
-                                      random_.Split("target").Next()),
-      *node_, AddExecutor("archive", kNoLatency), run_others);
-  archiver_->Start();
+  server::BackupWriter& archiver =
+      node_->AddBackupWriter(config_,
+                             server::archive::MakeFileTarget(surroundings_.archive, kArchiveDirectory, 0,
+                                                             random_.Split("target").Next()),
+                             AddExecutor("archive", kNoLatency), run_others);
+  archiver.Start();
 }
 
 }  // namespace kvd::sim

@@ -19,8 +19,7 @@
 #include "operator/machine_disk.h"
 #include "operator/peer_endpoint.h"
 #include "server/config/config.h"
-#include "server/features/archive_writer/backup_writer.h"
-#include "server/node/node.h"
+#include "server/features/node_with_features.h"
 
 namespace kvd::sim {
 
@@ -91,8 +90,7 @@ class MemberProcess {
   std::vector<std::unique_ptr<MemberExecutor>> executors_;
   std::shared_ptr<PeerEndpoint> endpoint_;
   std::unique_ptr<server::MemberDisk> member_disk_;
-  std::unique_ptr<server::Node> node_;
-  std::unique_ptr<server::BackupWriter> archiver_;
+  std::unique_ptr<server::NodeWithFeatures> node_;
   std::shared_ptr<BlockingCall> start_;
 };
 

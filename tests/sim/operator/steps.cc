@@ -409,7 +409,7 @@ void Steps::Differ() {
   machine.care = {.suspect = true, .differs = true};
   if (random_.Chance(0.3)) machine.Kill();
   const auto has_left = [&] {
-    return machine.node() != nullptr && machine.node()->trust() == server::Trust::kDiffers;
+    return machine.node() != nullptr && machine.node()->integrity().trust() == server::Trust::kDiffers;
   };
   if (!world_.RunUntil(has_left, kNoticeDifferenceWithin)) {
     return world_.verdict().Fail("difference", absl::StrCat(machine.name(), " goes on with other data"));

@@ -6,19 +6,21 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
-#include "base/file_system.h"
 #include "base/notification.h"
 #include "base/random.h"
+#include "base/strings.h"
 #include "server/archive/archiver.h"
 #include "server/archive/recorded_hashes.h"
 #include "server/disk/backup_reader.h"
 #include "server/disk/log_records.h"
+#include "server/disk/snapshot_image.h"
 #include "server/features/shared_settings/shared_settings.h"
+#include "server/node/cluster/epoch_keeper.h"
 #include "server/node/failover/failover.h"
-#include "server/node/integrity/digest_check.h"
-#include "server/node/node.h"
+#include "server/node/integrity/integrity.h"
 #include "server/node/problems.h"
+#include "server/node/service_state.h"
+#include "server/node/space_guard.h"
 #include "storage/store.h"
 #include "wal/entry_index.h"
 
@@ -55,29 +57,30 @@ class Answer {
 
 class NodeLog final : public LogSource {
  public:
-  NodeLog(Node& node, BackupWriter::BeforeWait before_wait)
-      : node_(node),
+  NodeLog(const NodeCore& core, const BackupWriter::Parts& parts, BackupWriter::BeforeWait before_wait)
+      : core_(core),
+        parts_(parts),
         before_wait_(std::move(before_wait)),
         at_start_(Now()),
-        compacted_at_start_(node.store().compact_revision()) {}
+        compacted_at_start_(core.store.compact_revision()) {}
 
   std::optional<raft::Term> leads_in() const override {
     // A stopped node responds to nothing, so the archiver must not begin to write.
-    if (node_.replica().stopped() || node_.service().phase() == ServicePhase::kOutOfService ||
-        !node_.failover().may_archive())
+    if (core_.replica.stopped() || parts_.service.phase() == ServicePhase::kOutOfService ||
+        !parts_.failover.may_archive())
       return std::nullopt;
-    const RaftDriver::State state = node_.replica().driver().state();
+    const RaftDriver::State state = core_.replica.driver().state();
     if (state.role != raft::Role::kLeader) return std::nullopt;
     return state.term;
   }
 
-  bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
+  bool has_leader() const override { return core_.replica.driver().state().leader != raft::kNoNode; }
 
-  bool votes() const override { return !node_.cluster().View()->IsLocalLearner(); }
+  bool votes() const override { return !core_.cluster.View()->IsLocalLearner(); }
 
   OtherWriters other_writers() const override {
-    OtherWriters others{.incomplete = node_.shared_settings().AwaitsVoter()};
-    for (const kvdpb::Duties& voter : node_.shared_settings().OfOthers()) {
+    OtherWriters others{.incomplete = parts_.shared_settings.AwaitsVoter()};
+    for (const kvdpb::Duties& voter : parts_.shared_settings.OfOthers()) {
       if (!voter.has_target()) continue;
       (voter.has_key() ? others.some_with_key : others.some_without_key) = true;
       others.retentions.emplace_back(voter.archive_retention());
@@ -86,19 +89,19 @@ class NodeLog final : public LogSource {
     return others;
   }
 
-  uint64_t differences() const override { return node_.integrity().stats().changes; }
+  uint64_t differences() const override { return parts_.integrity.stats().changes; }
   archive::WriterState State() const override {
     archive::WriterState state;
-    state.epoch = node_.epoch().id();
+    state.epoch = parts_.epoch.id();
     state.restored_to = compacted_at_start_;
-    const Succession succession = node_.failover().succession();
+    const Succession succession = parts_.failover.succession();
     const std::set<uint64_t> superseded = SupersededIn(succession);
     state.superseded.assign(superseded.rbegin(), superseded.rend());
     if (succession.history() == state.epoch) state.recovered_at = succession.revision();
     state.restored_from = succession.source_revision();
-    state.max_learners = node_.options().settings.max_learners;
+    state.max_learners = core_.options.settings.max_learners;
     // A restored member has its name before it starts.
-    const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+    const std::shared_ptr<const ClusterView> view = core_.cluster.View();
     for (const auto& [id, member] : view->members) {
       if (member.client_urls.empty()) state.absent.push_back(id);
     }
@@ -112,7 +115,7 @@ class NodeLog final : public LogSource {
     return Await(*answer);
   }
   void AskCurrent(std::function<void(Position)> done) override {
-    node_.replica().LinearizableRead([this, done = std::move(done)](Error error) {
+    core_.replica.LinearizableRead([this, done = std::move(done)](Error error) {
       if (error == Error::kOk) AskApplied(done);
     });
   }
@@ -120,8 +123,8 @@ class NodeLog final : public LogSource {
 
   absl::StatusOr<std::optional<raft::Term>> TermAt(raft::Index index) override {
     auto answer = std::make_shared<Answer<std::optional<raft::Term>>>();
-    node_.replica().driver().WithLog(
-        [answer, index, &disk = node_.replica().log_writer().entries()](const raft::MemoryLog& log) {
+    core_.replica.driver().WithLog(
+        [answer, index, &disk = core_.replica.log_writer().entries()](const raft::MemoryLog& log) {
           answer->Set(index + 1 < log.FirstIndex() ? disk.TermAt(index) : log.TermAt(index));
         });
     return Await(*answer);
@@ -134,7 +137,7 @@ class NodeLog final : public LogSource {
       raft::Index in_memory;  // the first entry
     };
     auto answer = std::make_shared<Answer<Found>>();
-    node_.replica().driver().WithLog([answer, first, last](const raft::MemoryLog& log) {
+    core_.replica.driver().WithLog([answer, first, last](const raft::MemoryLog& log) {
       Found found;
       found.in_memory = log.FirstIndex();
       if (first < log.FirstIndex()) {
@@ -150,7 +153,7 @@ class NodeLog final : public LogSource {
     if (!found.ok()) return found.status();
     if (absl::IsOutOfRange(found->status)) {
       const auto stored =
-          node_.replica().log_writer().entries().Read(first, std::min(last, found->in_memory - 1));
+          core_.replica.log_writer().entries().Read(first, std::min(last, found->in_memory - 1));
       if (stored.ok()) return FromWal(*stored);
     }
     if (!found->status.ok()) return found->status;
@@ -158,14 +161,14 @@ class NodeLog final : public LogSource {
   }
 
   void KeepAfter(std::optional<raft::Index> index) override {
-    node_.replica().driver().KeepLogAfter(index.value_or(raft::Index(UINT64_MAX)));
+    core_.replica.driver().KeepLogAfter(index.value_or(raft::Index(UINT64_MAX)));
   }
 
   std::optional<RecordedHash> HashChanges(int64_t after, Position at) override {
-    after = std::max(after, node_.store().compact_revision());
+    after = std::max(after, core_.store.compact_revision());
     if (after >= at.revision) return std::nullopt;
     const storage::DamageProbe probe;
-    const std::optional<uint32_t> hash = HashOfChanges(node_.store(), after, at.revision);
+    const std::optional<uint32_t> hash = HashOfChanges(core_.store, after, at.revision);
     if (!hash || probe.found()) return std::nullopt;
     return RecordedHash{at.index, RecordedHash::Kind::kChanges, at.revision, after, *hash};
   }
@@ -173,7 +176,7 @@ class NodeLog final : public LogSource {
   // The hash depends on the compact revision, so that is taken on the apply executor too.
   void AskStoreHash(std::function<void(std::optional<RecordedHash>)> done) override {
     AskApplied([this, done = std::move(done)](Position at) {
-      const int64_t compact = node_.store().compact_revision();
+      const int64_t compact = core_.store.compact_revision();
       auto hashed = [done, at, compact](const storage::HashResult& result) {
         const bool fits = result.error == storage::StoreError::kNone && !result.of_compaction &&
                           result.hash_revision == at.revision && result.compact_revision == compact;
@@ -182,21 +185,22 @@ class NodeLog final : public LogSource {
       };
       // For the compact revision itself, HashKv would give the hash of the compaction.
       const int64_t revision = at.revision == compact ? 0 : at.revision;
-      if (!node_.hashes().HashKv(revision, {nullptr, std::move(hashed)})) done(std::nullopt);
+      if (!parts_.hashes.HashKv(revision, {nullptr, std::move(hashed)})) done(std::nullopt);
     });
   }
 
   absl::StatusOr<Image> MakeImage(GoOn go_on) override {
     const storage::DamageProbe probe;
-    std::unique_ptr<storage::StoreImage> records = node_.store().OpenImage();
+    std::unique_ptr<storage::StoreImage> records = core_.store.OpenImage();
     if (probe.found()) return probe.status();
     const Position position{raft::Index(records->applied().index), records->revision()};
     absl::StatusOr<std::shared_ptr<SnapshotImage>> image = SnapshotImage::Make(std::move(records), go_on);
     if (!image.ok()) return image.status();
-    auto reader = std::make_unique<BackupReader>(*std::move(image), node_.background().clock());
+    auto reader = std::make_unique<BackupReader>(*std::move(image), core_.executors.background.clock());
     const uint64_t bytes = reader->total_bytes();
     auto read = [this, reader = std::move(reader)](size_t max_bytes) -> absl::StatusOr<std::string> {
-      if (absl::Status allowed = reader->CheckDuration(node_.has_no_space()); !allowed.ok()) return allowed;
+      if (absl::Status allowed = reader->CheckDuration(parts_.space.has_no_space()); !allowed.ok())
+        return allowed;
       return reader->Read(max_bytes);
     };
     return Image{std::move(read), bytes, position};
@@ -206,27 +210,26 @@ class NodeLog final : public LogSource {
   // A call of the target may return after the node has stopped.
   template <typename T>
   absl::StatusOr<T> Await(Answer<T>& answer) {
-    if (node_.replica().stopped()) return absl::CancelledError("the member has stopped");
+    if (core_.replica.stopped()) return absl::CancelledError("the member has stopped");
     return answer.Wait(before_wait_);
   }
   void AskApplied(std::function<void(Position)> done) {
-    node_.apply().Post([this, done = std::move(done)] { done(Now()); });
+    core_.executors.apply.Post([this, done = std::move(done)] { done(Now()); });
   }
-  Position Now() const {
-    return {raft::Index(node_.store().applied().index), node_.store().current_revision()};
-  }
+  Position Now() const { return {raft::Index(core_.store.applied().index), core_.store.current_revision()}; }
 
-  Node& node_;
+  const NodeCore core_;
+  const BackupWriter::Parts parts_;
   const BackupWriter::BeforeWait before_wait_;
   const Position at_start_;
   const int64_t compacted_at_start_;
 };
 
-archive::ArchiverOptions OptionsOf(const Config& config, const Node& node) {
+archive::ArchiverOptions OptionsOf(const Config& config, const NodeCore& core) {
   archive::ArchiverOptions options;
-  options.cluster_id = node.cluster_id();
-  options.member_id = node.member_id();
-  options.seed = base::Random(node.options().seed).Split("archive").Next();
+  options.cluster_id = core.cluster_id;
+  options.member_id = core.member_id;
+  options.seed = base::Random(core.options.seed).Split("archive").Next();
   options.sync_interval = config.backup_sync_interval;
   options.base_interval = config.backup_base_interval;
   options.retention = config.backup_retention;
@@ -237,21 +240,23 @@ archive::ArchiverOptions OptionsOf(const Config& config, const Node& node) {
 }  // namespace
 
 struct BackupWriter::Impl {
-  Impl(const Config& config, Node& node, std::unique_ptr<archive::Target> where, base::Executor& executor,
-       BeforeWait before_wait)
+  Impl(const Config& config, const NodeCore& core, const Parts& parts, std::unique_ptr<archive::Target> where,
+       base::Executor& executor, BeforeWait before_wait)
       : target(std::move(where)),
-        log(node, std::move(before_wait)),
-        archiver(OptionsOf(config, node), *target, log, executor, node.background()) {}
+        log(core, parts, std::move(before_wait)),
+        archiver(OptionsOf(config, core), *target, log, executor, core.executors.background) {}
 
   const std::unique_ptr<archive::Target> target;
   NodeLog log;
   archive::Archiver archiver;
 };
 
-BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
-                           base::Executor& executor, BeforeWait before_wait)
-    : impl_(std::make_unique<Impl>(config, node, std::move(target), executor, std::move(before_wait))) {
-  node.shared_settings().SetArchive(
+BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target,
+                           const NodeCore& core, const Parts& parts, base::Executor& executor,
+                           BeforeWait before_wait)
+    : impl_(
+          std::make_unique<Impl>(config, core, parts, std::move(target), executor, std::move(before_wait))) {
+  parts.shared_settings.SetArchive(
       {.key_id = impl_->target->key_id(),
        .writer = [this] { return static_cast<kvdpb::Duties::Writer>(impl_->archiver.ability()); },
        .error = [this] { return impl_->archiver.error(); },
@@ -260,20 +265,21 @@ BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target
        .usual_age = impl_->archiver.UsualAge()});
   // Only the leader writes the archive, so its check decides. A new archive is not restorable before its first base.
   const base::Nanos too_old = std::max<base::Nanos>(std::chrono::minutes(5), 3 * config.backup_sync_interval);
-  node.problems().AddSource([&node, &archiver = impl_->archiver, too_old](const Problems::Add& add) {
-    if (!node.replica().is_leader()) return;
-    const char* const next = "Check the target of --backup-to.";
-    const std::string error = archiver.error(), cause = error.empty() ? "" : ": " + error;
-    if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
-      add("archiveNotRestorable",
-          "finds that the newest state cannot be restored from the backup archive" + cause, next);
-    } else if (archiver.age() > too_old) {
-      add("archiveBehind",
-          base::StrCat("finds that the backup archive lacks the last ",
-                       archiver.age() / std::chrono::seconds(1), " s", cause),
-          next);
-    }
-  });
+  parts.problems.AddSource(
+      [&replica = core.replica, &archiver = impl_->archiver, too_old](const Problems::Add& add) {
+        if (!replica.is_leader()) return;
+        const char* const next = "Check the target of --backup-to.";
+        const std::string error = archiver.error(), cause = error.empty() ? "" : ": " + error;
+        if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
+          add("archiveNotRestorable",
+              "finds that the newest state cannot be restored from the backup archive" + cause, next);
+        } else if (archiver.age() > too_old) {
+          add("archiveBehind",
+              base::StrCat("finds that the backup archive lacks the last ",
+                           archiver.age() / std::chrono::seconds(1), " s", cause),
+              next);
+        }
+      });
 }
 BackupWriter::~BackupWriter() = default;
 

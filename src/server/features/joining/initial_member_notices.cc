@@ -13,16 +13,20 @@ constexpr base::Nanos kNoticeTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
-void SendInitialMemberNotice(const InitialMemberList& initial_members, const ClusterView& view,
-                             const std::vector<std::string>& urls, PeerNetwork& network,
-                             PeerNetwork::Done done) {
+void InitialMemberNotices::SendOne(const ClusterView& view, const std::vector<std::string>& urls,
+                                   PeerNetwork::Done done) {
   const Member* own = view.Find(view.local_id);
   if (own == nullptr) return;
   Member notice;
-  notice.id = initial_members.cluster_id();
+  notice.id = initial_members_.cluster_id();
   notice.peer_urls = own->peer_urls;
-  network.Ask(urls, {"POST", std::string(kInitialMemberNoticePath), MemberToJson(notice), kNoticeTimeout},
-              std::move(done));
+  network_.Ask(urls, {"POST", std::string(kInitialMemberNoticePath), MemberToJson(notice), kNoticeTimeout},
+               std::move(done));
+}
+
+void InitialMemberNotices::SendTo(const std::string& url) {
+  if (!initial_members_.members.empty())
+    SendOne(*cluster_.View(), {url}, [](const absl::StatusOr<PeerAnswer>&) {});
 }
 
 InitialMemberNotices::InitialMemberNotices(InitialMemberList initial_members, const Cluster& cluster,
@@ -48,9 +52,8 @@ void InitialMemberNotices::Send() {
     const Member* member = FindByPeerUrls(*view, urls);
     if (member == own || (member != nullptr && network_.ActiveSince(member->id))) continue;
     if ((*sending_)[i].exchange(true)) continue;
-    SendInitialMemberNotice(
-        initial_members_, *view, urls, network_,
-        [sending = sending_, i](const absl::StatusOr<PeerAnswer>&) { (*sending)[i] = false; });
+    SendOne(*view, urls,
+            [sending = sending_, i](const absl::StatusOr<PeerAnswer>&) { (*sending)[i] = false; });
   }
 }
 

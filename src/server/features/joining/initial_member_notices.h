@@ -21,11 +21,6 @@
 
 namespace kvd::server {
 
-// One notice, to any address. Does nothing if `view` lacks this member.
-void SendInitialMemberNotice(const InitialMemberList& initial_members, const ClusterView& view,
-                             const std::vector<std::string>& urls, PeerNetwork& network,
-                             PeerNetwork::Done done);
-
 class InitialMemberNotices {
  public:
   // Sends nothing if `founders` is empty.
@@ -34,8 +29,11 @@ class InitialMemberNotices {
 
   // To be called several times a second. Also logs a warning when the founders are no majority of the members.
   void Send();
+  // Sends one notice to a machine without data, whose settings may name none of the present members. Any thread.
+  void SendTo(const std::string& url);
 
  private:
+  void SendOne(const ClusterView& view, const std::vector<std::string>& urls, PeerNetwork::Done done);
   void WarnOfUnlisted(const ClusterView& view) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
 
   const InitialMemberList initial_members_;

@@ -62,6 +62,26 @@ void PreferredLeader::Check() {
   state_.hold = hold_.left();
 }
 
+void PreferredLeader::Collect(base::MetricSink& sink) const {
+  const State now = state();
+  sink.Gauge("kvd_leader_priority", "This member's --leader-priority.", priority_);
+  sink.Gauge("kvd_leader_priority_fit", "1 while this member has a priority and is fit to lead.",
+             priority_ > 0 && now.problem.empty() ? 1 : 0);
+  sink.Gauge("kvd_leader_priority_wait_seconds",
+             "For how long a member must be stable before it gets the leadership for its priority.",
+             std::chrono::duration<double>(now.wait).count());
+  sink.Counter("kvd_leader_priority_transfers_total",
+               "Transfers to a member with a higher priority that this member has begun.",
+               static_cast<double>(now.transfers));
+  sink.Counter(
+      "kvd_leader_priority_failures_total",
+      "Transfers for a priority that have failed, including failed checks of the other member before them.",
+      static_cast<double>(now.failures));
+  sink.Gauge("kvd_leader_hold_seconds",
+             "For how much longer this leader ignores priorities after move-leader.",
+             std::chrono::duration<double>(now.hold).count());
+}
+
 // --- Messages. ---
 
 void PreferredLeader::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "base/metrics.h"
 #include "base/mutex.h"
 #include "base/thread_role.h"
 #include "server/config/settings.h"
@@ -58,6 +59,7 @@ class PreferredLeader {
   };
   State state() const;
   uint32_t priority() const { return priority_; }
+  void Collect(base::MetricSink& sink) const;
 
  private:
   void OnRequest(const LeaderMessage& message, PeerReceiver::Respond respond);

@@ -9,7 +9,6 @@
 #include "absl/time/time.h"
 #include "base/strings.h"
 #include "base/utf8.h"
-#include "server/node/node.h"
 
 namespace kvd::server {
 namespace {
@@ -40,9 +39,9 @@ std::string DurationText(base::Nanos time) {
 
 }  // namespace
 
-SharedSettings::SharedSettings(Node& node, const PeerNetwork& network, const VoterReports& reports)
-    : node_(node), network_(network), reports_(reports) {
-  const NodeOptions& options = node.options();
+SharedSettings::SharedSettings(const NodeCore& core, const VoterReports& reports)
+    : core_(core), reports_(reports) {
+  const NodeOptions& options = core.options;
   const Settings& settings = options.settings;
   own_.set_keep_time(options.keep_time.count());
   own_.set_keep_revisions(options.keep_revisions);
@@ -64,7 +63,7 @@ SharedSettings::SharedSettings(Node& node, const PeerNetwork& network, const Vot
 
 void SharedSettings::SetArchive(Archive archive) {
   archive_ = std::move(archive);
-  const Settings& settings = node_.options().settings;
+  const Settings& settings = core_.options.settings;
   own_.set_has_target(true);
   own_.set_has_key(!archive_.key_id.empty());
   own_.set_archive_retention(base::Nanos(settings.backup_retention).count());
@@ -74,13 +73,13 @@ void SharedSettings::SetArchive(Archive archive) {
 }
 
 base::Nanos SharedSettings::Now() const {
-  return node_.consensus().clock().Monotonic();
+  return core_.executors.consensus.clock().Monotonic();
 }
 
 kvdpb::Duties SharedSettings::Own() const {
   kvdpb::Duties own = own_;
   own.set_writer(writer());
-  own.set_wall_time(node_.consensus().clock().Wall().count());
+  own.set_wall_time(core_.executors.consensus.clock().Wall().count());
   if (own.has_target()) {
     own.set_archive_error(AsProtoString(archive_.error()));
     own.set_refused_bytes(archive_.refused_bytes());
@@ -92,7 +91,7 @@ kvdpb::Duties SharedSettings::Own() const {
 }
 
 std::vector<kvdpb::Duties> SharedSettings::OfOthers() const {
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  const std::shared_ptr<const ClusterView> view = core_.cluster.View();
   std::vector<kvdpb::Duties> others;
   for (const auto& [id, voter] : reports_.Copy()) {
     if (DutiesOf(voter) == nullptr || view->Find(id) == nullptr) continue;
@@ -138,57 +137,21 @@ std::optional<uint64_t> SharedSettings::LowestQuota() const {
 
 bool SharedSettings::AwaitsVoter() const {
   const std::map<uint64_t, VoterReports::Voter> voters = reports_.Copy();
-  return std::ranges::any_of(node_.cluster().View()->Members(), [&](const Member& member) {
-    if (member.id == node_.member_id() || member.is_learner) return false;
-    const std::optional<base::Nanos> since = network_.ActiveSince(member.id);
+  return std::ranges::any_of(core_.cluster.View()->Members(), [&](const Member& member) {
+    if (member.id == core_.member_id || member.is_learner) return false;
+    const std::optional<base::Nanos> since = core_.network.ActiveSince(member.id);
     const auto voter = voters.find(member.id);
-    return since && Now() < *since + kTimeoutsForFirstReport * node_.options().ElectionTimeout() &&
+    return since && Now() < *since + kTimeoutsForFirstReport * core_.options.ElectionTimeout() &&
            (voter == voters.end() || voter->second.responded_at == base::Nanos::min());
   });
 }
 
 bool SharedSettings::KnowsLeader() const {
-  const uint64_t leader = node_.replica().driver().leader();
-  if (leader == node_.member_id()) return true;
+  const uint64_t leader = core_.replica.driver().leader();
+  if (leader == core_.member_id) return true;
   const std::map<uint64_t, VoterReports::Voter> voters = reports_.Copy();
   const auto voter = voters.find(leader);
   return voter != voters.end() && DutiesOf(voter->second) != nullptr;
-}
-
-// A member that is UNSURE neither gives nor gets the leadership. So a target that fails for all members moves nothing.
-bool SharedSettings::IsBetterWriter(const VoterReports::Voter& voter) const {
-  const kvdpb::Duties* const other = DutiesOf(voter);
-  if (other == nullptr || Now() >= voter.valid_until || !voter.serves || voter.fitness != kvdpb::Report::FIT)
-    return false;
-  return other->writer() == kvdpb::Duties::ABLE && writer() <= kvdpb::Duties::FAILING;
-}
-
-bool SharedSettings::KnowsBetterWriter() const {
-  return std::ranges::any_of(reports_.Copy(),
-                             [this](const auto& voter) { return IsBetterWriter(voter.second); });
-}
-
-bool SharedSettings::WritesAsWell(uint64_t voter) const {
-  const std::map<uint64_t, VoterReports::Voter> voters = reports_.Copy();
-  const auto found = voters.find(voter);
-  const kvdpb::Duties* const other = found == voters.end() ? nullptr : DutiesOf(found->second);
-  return (other == nullptr ? kvdpb::Duties::NONE : other->writer()) >= writer();
-}
-
-bool SharedSettings::HasOnlyTarget() const {
-  return own_.has_target() && node_.cluster().View()->IsLocalLearner() && KnowsLeader() && !AwaitsVoter() &&
-         std::ranges::none_of(OfOthers(), &kvdpb::Duties::has_target);
-}
-
-bool SharedSettings::StopsArchive() const {
-  return node_.replica().is_leader() && writer() <= kvdpb::Duties::FAILING &&
-         (own_.has_target() || std::ranges::any_of(OfOthers(), &kvdpb::Duties::has_target));
-}
-
-bool SharedSettings::LeaderNeglectsArchive() const {
-  return writer() == kvdpb::Duties::ABLE && node_.replica().has_leader() &&
-         std::min(archive_.age(), Now() - node_.replica().leader_elected()) > archive_.usual_age &&
-         !KnowsLeader();
 }
 
 }  // namespace kvd::server

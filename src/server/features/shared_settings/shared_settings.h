@@ -1,12 +1,11 @@
-// Keeps what the cluster promises, its archive and its retentions, independent of who leads. Each member tells the
-// others what it would do as the leader (kvdpb::Duties, in its reports). The leader then keeps as much as any voter wants,
-// and hands over if another voter can write the archive and it cannot.
+// Makes the cluster's retentions, quota and archive independent of who leads. Each member reports the settings that it
+// would use as the leader (kvdpb::Duties). The leader then keeps as much as any voter wants.
 //
-// A voter counts with its last report, also while it is down. etcd and kvd before 0.8 tell nothing, and kvd 0.8 remembers no
+// A voter counts with its last report, even while it is down. Members of etcd report nothing, and kvd 0.8 remembers no
 // retention.
 //
 // Thread-safety: SetArchive before the node starts; the rest on any thread. Nothing waits for the disk. Ownership:
-// borrows the node, the network and the reports.
+// borrows everything.
 #pragma once
 
 #include <cstdint>
@@ -18,12 +17,10 @@
 #include "base/mutex.h"
 #include "kvdpb/care.pb.h"
 #include "server/config/key_retention.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
 #include "server/node/voter_reports.h"
 
 namespace kvd::server {
-
-class Node;
 
 class SharedSettings {
  public:
@@ -36,7 +33,7 @@ class SharedSettings {
     base::Nanos usual_age{0};                           // while it is written
   };
 
-  SharedSettings(Node& node, const PeerNetwork& network, const VoterReports& reports);
+  SharedSettings(const NodeCore& core, const VoterReports& reports);
   // For a member with --backup-to.
   void SetArchive(Archive archive);
 
@@ -57,17 +54,8 @@ class SharedSettings {
   // Whether this member leads, or knows the duties of the leader.
   bool KnowsLeader() const;
 
-  // Whether the voter is fit to lead, and the archive needs it in the place of this member.
-  bool IsBetterWriter(const VoterReports::Voter& voter) const;
-  bool KnowsBetterWriter() const;
-  // Whether the archive is known to lose nothing if this voter leads in the place of this member.
-  bool WritesAsWell(uint64_t voter) const;
-  // Whether the cluster has an archive, and this member leads without writing it.
-  bool StopsArchive() const;
-  // Whether this member has a target and cannot lead, and no voter has one.
-  bool HasOnlyTarget() const;
-  // Whether a leader that tells nothing does not write the archive.
-  bool LeaderNeglectsArchive() const;
+  const Archive& archive() const { return archive_; }
+  bool has_target() const { return own_.has_target(); }
   kvdpb::Duties::Writer writer() const {
     return archive_.writer == nullptr ? kvdpb::Duties::NONE : archive_.writer();
   }
@@ -75,8 +63,7 @@ class SharedSettings {
  private:
   base::Nanos Now() const;
 
-  Node& node_;
-  const PeerNetwork& network_;
+  const NodeCore core_;
   const VoterReports& reports_;
   kvdpb::Duties own_;  // the fields that never change
   Archive archive_;

@@ -4,16 +4,20 @@
 
 #include "absl/strings/str_join.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "server/disk/log_membership.h"
-#include "server/features/joining/initial_member_notices.h"
 #include "server/membership/initial_members.h"
+#include "server/node/cluster/epoch_keeper.h"
+#include "server/node/cluster/own_membership.h"
 #include "server/node/cluster/silent_peers.h"
-#include "server/node/node.h"
+#include "server/node/integrity/integrity.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/node/repair/repair.h"
+#include "server/node/service_state.h"
 #include "server/recovery/intersect.h"
 #include "server/recovery/split_brain.h"
 #include "server/requests/log_entry.h"
+#include "storage/store.h"
 
 namespace kvd::server {
 namespace {
@@ -28,13 +32,9 @@ constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
 constexpr base::Nanos kTimeToShutDown = kStatusMessageTimeout + 4 * kStatusMessageInterval;
 constexpr base::Nanos kSilenceOfRival = 10 * kStatusMessageInterval;
 
-bool HasWrongData(Node& node) {
-  return node.trust() == Trust::kDiffers || node.repair().wanted();
-}
-
 // An upper bound. Each of these entries may have been acknowledged, and adds at most one revision.
-int64_t CountUnappliedWrites(const Node& node, const raft::MemoryLog& log) {
-  const raft::Index applied(node.replica().applier().applied_index());
+int64_t CountUnappliedWrites(const Replica& replica, const raft::MemoryLog& log) {
+  const raft::Index applied(replica.applier().applied_index());
   const uint64_t only_on_disk = log.FirstIndex() > applied + 1 ? log.FirstIndex() - applied - 1 : 0;
   const auto may_write = [](const raft::Entry& entry) {
     LogRequest request;
@@ -48,13 +48,9 @@ int64_t CountUnappliedWrites(const Node& node, const raft::MemoryLog& log) {
 
 }  // namespace
 
-Failover::Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::string member_dir,
-                   std::function<void(const FailoverRecord&)> on_end)
-    : node_(node),
-      network_(network),
-      fs_(fs),
-      member_dir_(std::move(member_dir)),
-      on_end_(std::move(on_end)) {}
+Failover::Failover(const NodeCore& core, const Parts& parts, base::FileSystem& fs, std::string member_dir,
+                   Events events)
+    : core_(core), parts_(parts), fs_(fs), member_dir_(std::move(member_dir)), events_(std::move(events)) {}
 
 absl::Status Failover::Load() {
   const absl::StatusOr<FailoverRecord> record = ReadFailover(fs_, member_dir_);
@@ -68,7 +64,7 @@ absl::Status Failover::Load() {
 }
 
 void Failover::LoadSuccession() {
-  Succession succession = SuccessionIn(node_.store(), node_.cluster_id());
+  Succession succession = SuccessionIn(core_.store, core_.cluster_id);
   const base::MutexLock lock(mutex_);
   // Only the file has the failovers of kvd 0.4 and 0.5.
   if (succession.history() == 0 && PhaseOf(record_) == FailoverPhase::kRecovered)
@@ -80,32 +76,36 @@ void Failover::LoadSuccession() {
 // successor before it takes a write.
 void Failover::OnMembership() {
   LoadSuccession();
-  node_.background().Post([this] {
+  core_.executors.background.Post([this] {
     next_round_ = {};
-    if (!node_.replica().stopped() && !node_.replica().applier().halted()) Check();
+    if (!core_.replica.stopped() && !core_.replica.applier().halted()) Check();
   });
 }
 
 base::Nanos Failover::Now() const {
-  return node_.background().clock().Monotonic();
+  return core_.executors.background.clock().Monotonic();
+}
+
+bool Failover::HasWrongData() const {
+  return parts_.integrity.trust() == Trust::kDiffers || parts_.repair.wanted();
 }
 
 std::string Failover::Refusal() const {
   if (const base::MutexLock lock(mutex_); has_ended_) return "a failover is under way";
-  if (HasWrongData(node_)) return "its data are damaged, or differ from those of the majority";
-  if (node_.epoch().id() == 0 || !HasRun(node_.cluster().View()->Find(node_.member_id())))
+  if (HasWrongData()) return "its data are damaged, or differ from those of the majority";
+  if (parts_.epoch.id() == 0 || !HasRun(core_.cluster.View()->Find(core_.member_id)))
     return "it has never caught up with the cluster";
   return "";
 }
 
 void Failover::Request(const kvdpb::FailoverRequest& request,
                        std::function<void(const kvdpb::FailoverResponse&)> done) {
-  node_.replica().driver().WithLog([this, request, reply = std::move(done)](const raft::MemoryLog& log) {
+  core_.replica.driver().WithLog([this, request, reply = std::move(done)](const raft::MemoryLog& log) {
     kvdpb::FailoverResponse response;
     response.set_last_index(log.LastIndex());
     response.set_last_term(log.TermAt(log.LastIndex()).value_or(0));
-    node_.background().Post([this, request, reply, response]() mutable {
-      response.set_has_leader(node_.time_without_leader() < 2 * node_.options().ElectionTimeout());
+    core_.executors.background.Post([this, request, reply, response]() mutable {
+      response.set_has_leader(parts_.service.time_without_leader() < 2 * core_.options.ElectionTimeout());
       response.set_refusal(response.has_leader() ? "it has a leader, or has just lost it" : Refusal());
       if (!request.confirmed() || !response.refusal().empty()) return reply(response);
       FailoverRecord record;
@@ -113,8 +113,8 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
         const base::MutexLock lock(mutex_);
         record = After(record_, failover_event::Chosen{
                                     .own = OwnStatusMessage(),
-                                    .members = node_.cluster().View()->Members(),
-                                    .own_id = node_.member_id(),
+                                    .members = core_.cluster.View()->Members(),
+                                    .own_id = core_.member_id,
                                     .survivors = {request.survivors().begin(), request.survivors().end()}});
       }
       response.set_refusal(std::string(WriteFailover(fs_, member_dir_, record).message()));
@@ -122,7 +122,7 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
       const base::MutexLock lock(mutex_);
       if (!response.refusal().empty() || std::exchange(has_ended_, true)) return;
       constexpr std::chrono::milliseconds kForResponse{200};
-      node_.background().PostAfter(kForResponse, [this, record] { on_end_(record); });
+      core_.executors.background.PostAfter(kForResponse, [this, record] { events_.on_end(record); });
     });
   });
 }
@@ -134,7 +134,7 @@ const std::vector<std::string>& Failover::RanAt(const Member& member) const {
 
 kvdpb::Standing Failover::OwnStatusMessage() const {
   kvdpb::Standing own;
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  const std::shared_ptr<const ClusterView> view = core_.cluster.View();
   for (const auto& [id, member] : view->members) {
     if (id == view->local_id || HasRun(&member))
       own.mutable_member_urls()->Add(RanAt(member).begin(), RanAt(member).end());
@@ -148,13 +148,13 @@ kvdpb::Standing Failover::OwnStatusMessage() const {
       }
     }
   }
-  own.mutable_client_urls()->Assign(node_.options().client_urls.begin(), node_.options().client_urls.end());
-  own.set_cluster_id(node_.cluster_id());
-  own.set_history(node_.epoch().id());
-  own.set_revision(node_.store().current_revision());
+  own.mutable_client_urls()->Assign(core_.options.client_urls.begin(), core_.options.client_urls.end());
+  own.set_cluster_id(core_.cluster_id);
+  own.set_history(parts_.epoch.id());
+  own.set_revision(core_.store.current_revision());
   own.set_is_tentative(PhaseOf(record_) == FailoverPhase::kUnserved);
   // A learner never campaigns, so it keeps a leader that is long gone.
-  own.set_has_leader(node_.replica().has_leader() && !view->IsLocalLearner());
+  own.set_has_leader(core_.replica.has_leader() && !view->IsLocalLearner());
   *own.mutable_join_urls() = record_.join_urls();
   *own.mutable_succession() = succession_;
   return own;
@@ -176,14 +176,14 @@ void Failover::Meet(const std::string& responds_at, const FailoverRecord& messag
   *other.mutable_peer_urls() = message.successor_urls();
   *other.mutable_join_urls() = message.join_urls();
   if (other.history() == own.history()) {
-    for (const Member& member : node_.cluster().View()->Members()) {
+    for (const Member& member : core_.cluster.View()->Members()) {
       if (std::ranges::count(member.peer_urls, responds_at) > 0) ran_at_[member.id] = member.peer_urls;
     }
   } else if (other.history() != 0) {
     asks_learners_until_ = Now() + kTimeToShutDown;
   }
   if (MustShutDown(own, other, responds_at) && !std::exchange(has_ended_, true)) {
-    return node_.background().Post([this, other, responds_at, until = Now() + kReplayLimit] {
+    return core_.executors.background.Post([this, other, responds_at, until = Now() + kReplayLimit] {
       StopAfterReplay(other, responds_at, until);
     });
   }
@@ -202,10 +202,11 @@ void Failover::Meet(const std::string& responds_at, const FailoverRecord& messag
 // After a crash, the store is behind the log.
 void Failover::StopAfterReplay(const kvdpb::Standing& other, const std::string& responds_at,
                                base::Nanos until) {
-  Replica& replica = node_.replica();
-  if (!node_.own_membership().ready() && replica.applier().applied_index() < replica.driver().commit() &&
+  Replica& replica = core_.replica;
+  if (!parts_.own_membership.ready() && replica.applier().applied_index() < replica.driver().commit() &&
       !replica.applier().halted() && Now() < until) {
-    node_.background().PostAfter(kReplayPoll, [=, this] { StopAfterReplay(other, responds_at, until); });
+    core_.executors.background.PostAfter(kReplayPoll,
+                                         [=, this] { StopAfterReplay(other, responds_at, until); });
     return;
   }
   {
@@ -216,10 +217,10 @@ void Failover::StopAfterReplay(const kvdpb::Standing& other, const std::string& 
   }
   replica.driver().WithLog([this, other](const raft::MemoryLog& log) {
     // No write may be acknowledged after they were counted.
-    node_.replica().Stop();
-    const int64_t unapplied = CountUnappliedWrites(node_, log);
-    node_.background().Post([this, other, unapplied] {
-      const std::optional<int64_t> writes = HasWrongData(node_) ? std::nullopt : std::optional(unapplied);
+    core_.replica.Stop();
+    const int64_t unapplied = CountUnappliedWrites(core_.replica, log);
+    core_.executors.background.Post([this, other, unapplied] {
+      const std::optional<int64_t> writes = HasWrongData() ? std::nullopt : std::optional(unapplied);
       FailoverRecord record;
       {
         const base::MutexLock lock(mutex_);
@@ -227,7 +228,7 @@ void Failover::StopAfterReplay(const kvdpb::Standing& other, const std::string& 
       }
       // Without the record, the next notice stops the member again.
       WriteFailover(fs_, member_dir_, record).IgnoreError();
-      on_end_(record);
+      events_.on_end(record);
     });
   });
 }
@@ -248,7 +249,7 @@ bool Failover::is_tentative() const {
 
 bool Failover::may_archive() const {
   const base::MutexLock lock(mutex_);
-  return PhaseOf(record_) != FailoverPhase::kUnserved && !(has_ended_ && node_.replica().stopped());
+  return PhaseOf(record_) != FailoverPhase::kUnserved && !(has_ended_ && core_.replica.stopped());
 }
 
 Succession Failover::succession() const {
@@ -261,6 +262,17 @@ std::string Failover::Rival() const {
   return Now() - rival_seen_ < kSilenceOfRival ? rival_ : "";
 }
 
+void Failover::ListProblems(const Problems::Add& add) const {
+  if (const std::string rival = Rival(); !rival.empty()) {
+    add("rivalSuccessor",
+        base::StrCat(
+            "and the member at ", rival,
+            " take different writes (split brain): one side was recovered at other addresses or without "
+            "knowing the other, is a copy, or has begun empty"),
+        std::string(kHowToEndASide));
+  }
+}
+
 bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {
   const base::MutexLock lock(mutex_);
   return Intersect(succession_.survivor_urls(), peer_urls);
@@ -270,10 +282,10 @@ std::set<std::string> Failover::UrlsToTell() const {
   std::set<std::string> urls(succession_.peer_urls().begin(), succession_.peer_urls().end());
   urls.insert(record_.old_urls().begin(), record_.old_urls().end());
   urls.insert(record_.join_urls().begin(), record_.join_urls().end());
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  const std::shared_ptr<const ClusterView> view = core_.cluster.View();
   for (const auto& [id, member] : view->members) {
     const bool has_moved = RanAt(member) != member.peer_urls;
-    if (id == view->local_id || (network_.ActiveSince(id) && !has_moved)) {
+    if (id == view->local_id || (core_.network.ActiveSince(id) && !has_moved)) {
       for (const std::string& url : member.peer_urls) urls.erase(url);
     } else if (!member.is_learner || has_moved || Now() < asks_learners_until_) {
       // Learners are left out otherwise, because read replicas never connect to each other.
@@ -290,17 +302,13 @@ void Failover::Tell(const std::string& url) {
     if (has_ended_ || !in_flight_.insert(url).second) return;
     message = OwnMessage();
   }
-  network_.Ask(
+  core_.network.Ask(
       {url}, {"POST", std::string(peer_path::kSuccessor), message.SerializeAsString(), kStatusMessageTimeout},
       [this, url](const absl::StatusOr<PeerAnswer>& response) { OnResponse(url, response); });
 }
 
 void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswer>& response) {
-  const InitialMemberList& initial_members = node_.options().initial_members;
-  // A machine without data responds so. Its settings may name none of today's members.
-  if (response.ok() && response->status == 404 && !initial_members.members.empty() && !is_tentative())
-    SendInitialMemberNotice(initial_members, *node_.cluster().View(), {url}, network_,
-                            [](const absl::StatusOr<PeerAnswer>&) {});
+  if (response.ok() && response->status == 404 && !is_tentative()) events_.on_machine_without_data(url);
   FailoverRecord message;
   const base::MutexLock lock(mutex_);
   in_flight_.erase(url);
@@ -340,9 +348,9 @@ void Failover::Check() {
   {
     const base::MutexLock lock(mutex_);
     // Until the member has caught up, a change of an address may be long past.
-    if (node_.own_membership().ready()) {
-      for (const Member& member : node_.cluster().View()->Members()) {
-        if (member.id != node_.member_id()) ran_at_.try_emplace(member.id, member.peer_urls);
+    if (parts_.own_membership.ready()) {
+      for (const Member& member : core_.cluster.View()->Members()) {
+        if (member.id != core_.member_id) ran_at_.try_emplace(member.id, member.peer_urls);
       }
     }
     urls = UrlsToTell();

@@ -17,12 +17,13 @@
 #include "base/file_system.h"
 #include "base/mutex.h"
 #include "kvdpb/care.pb.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
+#include "server/node/problems.h"
 #include "server/recovery/failover_record.h"
 
 namespace kvd::server {
 
-class Node;
+class OwnMembership;
 
 inline constexpr std::string_view kHowToEndASide =
     "Save a backup of each side with `kvctl snapshot save`. To end either side, stop each of its members: "
@@ -31,9 +32,20 @@ inline constexpr std::string_view kHowToEndASide =
 
 class Failover {
  public:
-  // `on_end` runs when a new record is durable, and the member must exit.
-  Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::string member_dir,
-           std::function<void(const FailoverRecord&)> on_end);
+  struct Parts {
+    const EpochKeeper& epoch;
+    const OwnMembership& own_membership;
+    const Integrity& integrity;
+    const Repair& repair;
+    const ServiceState& service;
+  };
+  struct Events {
+    std::function<void(const FailoverRecord&)> on_end;  // a new record is durable, and the member must exit
+    std::function<void(const std::string& url)>
+        on_machine_without_data;  // it has responded to a status message
+  };
+  Failover(const NodeCore& core, const Parts& parts, base::FileSystem& fs, std::string member_dir,
+           Events events);
 
   // Before the other calls. Errors: as ReadFailover.
   absl::Status Load();
@@ -55,10 +67,12 @@ class Failover {
   bool Awaits(const std::vector<std::string>& peer_urls) const;
   // The peer URLs of a member that serves another history of this cluster, if neither side stops; otherwise empty.
   std::string Rival() const;
+  void ListProblems(const Problems::Add& add) const;
 
  private:
   void LoadSuccession();
   base::Nanos Now() const;
+  bool HasWrongData() const;
   std::string Refusal() const;
   kvdpb::Standing OwnStatusMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   FailoverRecord OwnMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -72,11 +86,11 @@ class Failover {
   void OnResponse(const std::string& url, const absl::StatusOr<PeerAnswer>& response);
   void BeginService();
 
-  Node& node_;
-  PeerNetwork& network_;
+  const NodeCore core_;
+  const Parts parts_;
   base::FileSystem& fs_;
   const std::string member_dir_;
-  const std::function<void(const FailoverRecord&)> on_end_;
+  const Events events_;
   mutable base::Mutex mutex_;
   FailoverRecord record_ ABSL_GUARDED_BY(mutex_);
   Succession succession_ ABSL_GUARDED_BY(mutex_);

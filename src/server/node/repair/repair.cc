@@ -9,10 +9,12 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/strings.h"
-#include "kvdpb/care.pb.h"
-#include "server/node/integrity/digest_check.h"
-#include "server/node/node.h"
+#include "server/disk/member_disk.h"
+#include "server/node/cluster/own_membership.h"
+#include "server/node/integrity/integrity.h"
 #include "server/node/peers/peer_paths.h"
+#include "server/node/snapshot_transfer.h"
+#include "storage/store.h"
 
 namespace kvd::server {
 namespace {
@@ -26,28 +28,29 @@ constexpr base::Nanos kLongestRepairPause = std::chrono::minutes(5);
 
 }  // namespace
 
-Repair::Repair(Node& node, MemberDisk& disk, PeerNetwork& network, std::string unusable)
-    : node_(node),
+Repair::Repair(const NodeCore& core, const Parts& parts, MemberDisk& disk, std::string unusable)
+    : core_(core),
+      parts_(parts),
       disk_(disk),
-      network_(network),
       saved_peers_(ReadPeers(disk.file_system(), disk.options().member_dir)),
       unusable_(std::move(unusable)),
       record_(ReadRepairRecord(disk.file_system(), disk.options())) {}
 
 base::Nanos Repair::Now() const {
-  return node_.background().clock().Monotonic();
+  return core_.executors.background.clock().Monotonic();
 }
 
 std::string Repair::damage() const {
-  if (!node_.store().failure().empty()) return {};
-  if (std::string found = node_.store().damage(); !found.empty() || !node_.replica().applier().halted())
+  if (!core_.store.failure().empty()) return {};
+  if (std::string found = core_.store.damage(); !found.empty() || !core_.replica.applier().halted())
     return found;
   const base::MutexLock lock(mutex_);
   return unusable_.empty() ? "it takes no writes" : unusable_;
 }
 
 bool Repair::wanted() const {
-  if (!damage().empty() || (KVD_MUTANT("outvoted_member_is_replaced") && node_.trust() == Trust::kDiffers))
+  if (!damage().empty() ||
+      (KVD_MUTANT("outvoted_member_is_replaced") && parts_.integrity.trust() == Trust::kDiffers))
     return true;
   const base::MutexLock lock(mutex_);
   return requested_.has_value();
@@ -64,13 +67,13 @@ RepairRecord Repair::record() const {
 }
 
 bool Repair::DataAreInDoubt() const {
-  return node_.trust() >= Trust::kInDoubt && !KVD_MUTANT("outvoted_member_is_replaced");
+  return parts_.integrity.trust() >= Trust::kInDoubt && !KVD_MUTANT("outvoted_member_is_replaced");
 }
 
 Error Repair::Request(uint64_t source) {
-  const std::vector<Member> members = node_.cluster().View()->Members();
+  const std::vector<Member> members = core_.cluster.View()->Members();
   const auto can_send = [&](const Member& member) {
-    return member.id != node_.member_id() && !member.is_learner && (source == 0 || member.id == source);
+    return member.id != core_.member_id && !member.is_learner && (source == 0 || member.id == source);
   };
   if (std::none_of(members.begin(), members.end(), can_send)) return Error::kMemberNotFound;
   const base::MutexLock lock(mutex_);
@@ -82,8 +85,8 @@ Error Repair::Request(uint64_t source) {
 
 // After a failed write, as on a full disk, the next call tries again.
 void Repair::SavePeers() {
-  if (!node_.own_membership().ready()) return;
-  std::vector<Member> members = node_.cluster().View()->Members();
+  if (!parts_.own_membership.ready()) return;
+  std::vector<Member> members = core_.cluster.View()->Members();
   if (members != saved_peers_ && WritePeers(disk_.file_system(), disk_.options().member_dir, members).ok())
     saved_peers_ = std::move(members);
 }
@@ -91,8 +94,8 @@ void Repair::SavePeers() {
 void Repair::Check() {
   SavePeers();
   const bool is_wanted = wanted();
-  if (KVD_MUTANT("damaged_member_stops") && is_wanted) node_.replica().driver().Stop();
-  PeerRequest request{"POST", std::string(peer_path::kCopy), {}, node_.options().ElectionTimeout()};
+  if (KVD_MUTANT("damaged_member_stops") && is_wanted) core_.replica.driver().Stop();
+  PeerRequest request{"POST", std::string(peer_path::kCopy), {}, core_.options.ElectionTimeout()};
   std::vector<std::string> urls;
   {
     const base::MutexLock lock(mutex_);
@@ -103,34 +106,34 @@ void Repair::Check() {
       if (source == 0) return;
       source_ = source;
       holding_ = true;
-      node_.replica().applier().Hold(true);
-      node_.snapshots().ExpectCopy(true);
+      core_.replica.applier().Hold(true);
+      parts_.snapshots.ExpectCopy(true);
     }
     asking_ = true;
-    request.body = base::StrCat(node_.cluster_id(), " ", node_.member_id(), " ", word);
-    const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+    request.body = base::StrCat(core_.cluster_id, " ", core_.member_id, " ", word);
+    const std::shared_ptr<const ClusterView> view = core_.cluster.View();
     if (const Member* source = view->Find(source_)) urls = source->peer_urls;
   }
-  network_.Ask(std::move(urls), std::move(request),
-               [this](const absl::StatusOr<PeerAnswer>& response) { OnResponse(response); });
+  core_.network.Ask(std::move(urls), std::move(request),
+                    [this](const absl::StatusOr<PeerAnswer>& response) { OnResponse(response); });
 }
 
 uint64_t Repair::NextSource() {
   std::vector<uint64_t> voters;
   const uint64_t named = requested_.value_or(0);
-  for (const Member& member : node_.cluster().View()->Members()) {
-    if (member.id == node_.member_id() || member.is_learner || !network_.ActiveSince(member.id)) continue;
+  for (const Member& member : core_.cluster.View()->Members()) {
+    if (member.id == core_.member_id || member.is_learner || !core_.network.ActiveSince(member.id)) continue;
     if (named == 0 || member.id == named) voters.push_back(member.id);
   }
   if (voters.empty()) {
     SetObstacle("no voter that could send a copy is connected");
-  } else if (!requested_ && !node_.options().settings.self_repair) {
+  } else if (!requested_ && !core_.options.settings.self_repair) {
     SetObstacle("--self-repair is false");
   } else if (!requested_ && DataAreInDoubt()) {
     SetObstacle("the members have different data");
-  } else if (!node_.replica().has_leader()) {
+  } else if (!core_.replica.has_leader()) {
     SetObstacle("a copy needs a quorum; start the other voters, or run `kvctl failover` if they are lost");
-  } else if (!requested_ && node_.replica().is_leader()) {
+  } else if (!requested_ && core_.replica.is_leader()) {
     SetObstacle("no other member leads");
   } else {
     const auto next = std::upper_bound(voters.begin(), voters.end(), source_);
@@ -150,7 +153,7 @@ void Repair::OnResponse(const absl::StatusOr<PeerAnswer>& response) {
               {"source", base::HexId(source_)});
     return;
   }
-  const bool arrived = node_.snapshots().received_index() > node_.replica().applier().applied_index();
+  const bool arrived = parts_.snapshots.received_index() > core_.replica.applier().applied_index();
   if (running_ && (arrived || !response.ok()) && Now() - confirmed_at_ < kCopyPatience) return;
   const std::string why = !response.ok()            ? std::string(response.status().message())
                           : response->status == 404 ? "it is etcd"
@@ -164,8 +167,8 @@ void Repair::EndAttempt(std::string why) {
   if (was_running) pause_ = base::Backoff{kFirstRepairPause, kLongestRepairPause}.After(pause_);
   next_attempt_ = Now() + (was_running ? pause_ : kFirstRepairPause);
   holding_ = false;
-  node_.snapshots().ExpectCopy(false);
-  node_.replica().applier().Hold(false);
+  parts_.snapshots.ExpectCopy(false);
+  core_.replica.applier().Hold(false);
   SetObstacle(std::move(why));
 }
 
@@ -178,7 +181,7 @@ void Repair::SetObstacle(std::string why) {
 
 void Repair::OnInstalled(raft::Index index, bool was_wanted) {
   const base::MutexLock lock(mutex_);
-  record_.copied_from = node_.snapshots().received_from();
+  record_.copied_from = parts_.snapshots.received_from();
   record_.copied_at = index;
   unusable_.clear();
   EndAttempt({});
@@ -186,33 +189,34 @@ void Repair::OnInstalled(raft::Index index, bool was_wanted) {
   if (was_wanted && (requested_.value_or(0) == 0 || requested_ == record_.copied_from)) {
     requested_.reset();
     ++record_.repairs;
-    record_.repaired_at = static_cast<uint64_t>(node_.background().clock().Wall() / std::chrono::seconds(1));
+    record_.repaired_at =
+        static_cast<uint64_t>(core_.executors.background.clock().Wall() / std::chrono::seconds(1));
     KVD_LOG(kWarn, "self-repair has replaced the database of this member",
             {"source", base::HexId(record_.copied_from)}, {"repairs", record_.repairs});
   }
-  node_.background().Post([this] {
+  core_.executors.background.Post([this] {
     const absl::Status written = WriteRepairRecord(disk_.file_system(), disk_.options(), record());
     if (!written.ok()) KVD_LOG(kWarn, "cannot record where the database came from", {"error", written});
   });
 }
 
 // The copy goes to the registered URLs of the member, so the request gives no data to its caller.
-PeerAnswer Repair::Serve(const PeerRequest& request) {
+PeerAnswer Repair::Serve(const PeerRequest& request, bool applies_entries) {
   if (request.method != "POST") return {405, "Method Not Allowed\n"};
   const std::vector<absl::string_view> words = absl::StrSplit(request.body, absl::MaxSplits(' ', 2));
   uint64_t member = 0;
-  if (words.size() != 3 || words[0] != std::to_string(node_.cluster_id()) ||
-      !absl::SimpleAtoi(words[1], &member) || member == node_.member_id() ||
-      node_.cluster().View()->Find(member) == nullptr) {
+  if (words.size() != 3 || words[0] != std::to_string(core_.cluster_id) ||
+      !absl::SimpleAtoi(words[1], &member) || member == core_.member_id ||
+      core_.cluster.View()->Find(member) == nullptr) {
     return {400, "the request is not from a member of its cluster"};
   }
-  if (node_.snapshots().IsSendingCopy(member)) return {kCopyUnderWay, ""};
+  if (parts_.snapshots.IsSendingCopy(member)) return {kCopyUnderWay, ""};
   if (wanted()) return {503, "its own database needs a repair"};
   if (words[2] != "send" && words[2] != "force")
     return {503, "the transfer has failed; the logs of both members say why"};
   if (words[2] == "send" && DataAreInDoubt()) return {503, "the members have different data"};
-  if (node_.service().Describe().fitness() == kvdpb::Report::UNABLE) return {503, "it applies no entries"};
-  node_.snapshots().SendCopy(member);
+  if (!applies_entries) return {503, "it applies no entries"};
+  parts_.snapshots.SendCopy(member);
   return {kCopyUnderWay, ""};
 }
 

@@ -18,17 +18,23 @@
 #include "base/mutex.h"
 #include "common/errors/error.h"
 #include "server/disk/repair_record.h"
-#include "server/node/peers/peer_network.h"
+#include "server/node/node_core.h"
 
 namespace kvd::server {
 
+class Integrity;
 class MemberDisk;
-class Node;
+class OwnMembership;
 
 class Repair {
  public:
+  struct Parts {
+    const Integrity& integrity;
+    const OwnMembership& own_membership;
+    SnapshotTransfer& snapshots;
+  };
   // `unusable`: as in MemberDisk::State.
-  Repair(Node& node, MemberDisk& disk, PeerNetwork& network, std::string unusable);
+  Repair(const NodeCore& core, const Parts& parts, MemberDisk& disk, std::string unusable);
 
   // To be called several times a second.
   void Check();
@@ -36,7 +42,8 @@ class Repair {
   Error Request(uint64_t source);
   // A snapshot has replaced the database. `was_wanted`: wanted() before that.
   void OnInstalled(raft::Index index, bool was_wanted);
-  PeerAnswer Serve(const PeerRequest& request);
+  // Serves another member's request for a copy. A member that applies no entries refuses it.
+  PeerAnswer Serve(const PeerRequest& request, bool applies_entries);
 
   // Why the database is damaged; empty: it is not.
   std::string damage() const;
@@ -58,9 +65,9 @@ class Repair {
   bool DataAreInDoubt() const;
   base::Nanos Now() const;
 
-  Node& node_;
+  const NodeCore core_;
+  const Parts parts_;
   MemberDisk& disk_;
-  PeerNetwork& network_;
   std::vector<Member> saved_peers_;  // background executor
   std::atomic<bool> running_{false};
 

@@ -2,7 +2,6 @@
 
 #include <chrono>
 
-#include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
 
 namespace kvd::server {

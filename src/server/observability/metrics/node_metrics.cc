@@ -10,7 +10,6 @@
 #include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "server/config/config.h"
-#include "server/features/preferred_leader/preferred_leader.h"
 #include "server/gate/gate.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/node.h"
@@ -104,25 +103,6 @@ void CollectConsensus(const Node& node, NodeSink sink) {
         "For how long the follower has lacked entries without getting any. Only the leader has it.",
         std::chrono::duration<double>(lag.time).count(), to);
   }
-}
-
-void CollectLeadership(const PreferredLeader& leadership, NodeSink sink) {
-  const PreferredLeader::State state = leadership.state();
-  sink.Gauge("kvd_leader_priority", "This member's --leader-priority.", leadership.priority());
-  sink.Gauge("kvd_leader_priority_fit", "1 while this member has a priority and is fit to lead.",
-             leadership.priority() > 0 && state.problem.empty() ? 1 : 0);
-  sink.Gauge("kvd_leader_priority_wait_seconds",
-             "For how long a member must be stable before it gets the leadership for its priority.",
-             std::chrono::duration<double>(state.wait).count());
-  sink.Counter("kvd_leader_priority_transfers_total",
-               "Transfers to a member with a higher priority that this member has begun.", state.transfers);
-  sink.Counter(
-      "kvd_leader_priority_failures_total",
-      "Transfers for a priority that have failed, including failed checks of the other member before them.",
-      state.failures);
-  sink.Gauge("kvd_leader_hold_seconds",
-             "For how much longer this leader ignores priorities after move-leader.",
-             std::chrono::duration<double>(state.hold).count());
 }
 
 void CollectMembership(const Node& node, NodeSink sink) {
@@ -307,7 +287,6 @@ void CollectMemoryMetrics(const base::MemoryBudget& memory, base::MetricSink& si
 
 void CollectNodeMetrics(const Node& node, base::MetricSink& sink) {
   CollectConsensus(node, NodeSink(sink));
-  CollectLeadership(node.preferred_leader(), NodeSink(sink));
   CollectMembership(node, NodeSink(sink));
   CollectLog(node, NodeSink(sink));
   CollectStore(node, NodeSink(sink));

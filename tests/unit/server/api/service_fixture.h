@@ -117,7 +117,7 @@ class ServiceTest : public ::testing::Test {
   Gate gate_;
   net::MethodTable methods_;
   Services services_{gate_,
-                     {cluster_.node(0).background(), *lists_, *lists_},
+                     {cluster_.node(0).executors().background, *lists_, *lists_},
                      {.settings = {.features = {}, .max_txn_ops = 8, .bcrypt_cost = 4}}};
   std::vector<std::weak_ptr<support::FakeStreamCall>> streams_;
 };

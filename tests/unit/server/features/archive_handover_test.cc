@@ -41,7 +41,7 @@ TEST_P(ArchiveLeader, WriterThatMissesAVoter_LeadsOnlyOnceItReachesIt) {
   const raft::Term before = term();
   cluster_->RunFor(seconds(60));
   EXPECT_EQ(term(), before);
-  EXPECT_TRUE(node(0).shared_settings().StopsArchive());
+  EXPECT_TRUE(node(0).archive_handover().StopsArchive());
   Cut(false);
   cluster_->RunFor(seconds(5));
   EXPECT_EQ(cluster_->Leader(), right());

@@ -43,7 +43,7 @@ class PreferredLeaderTest : public ::testing::Test {
     ASSERT_TRUE(cluster_->RunUntil([this] { return !node(1).replica().is_leader(); }, milliseconds(20)));
   }
 
-  Node& node(size_t member) { return cluster_->node(member); }
+  NodeWithFeatures& node(size_t member) { return cluster_->node(member); }
   base::Nanos Now() { return cluster_->scheduler().clock().Monotonic(); }
   bool Leads(size_t member, base::Nanos within) {
     const auto leads = [&] { return cluster_->alive(member) && node(member).replica().is_leader(); };

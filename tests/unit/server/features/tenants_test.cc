@@ -141,7 +141,7 @@ TEST_F(TenantsTest, AllPrefixesRunAway_AndNoAlarmIsRaised) {
   for (const char* key : {"/a/state", "/b/state", "/c/state"})
     EXPECT_THAT(RewriteUntilRefused(key, kLarge), HasSubstr("of history")) << key;
   Pause(std::chrono::seconds(2));
-  EXPECT_FALSE(cluster_.node(0).has_no_space());
+  EXPECT_FALSE(cluster_.node(0).space().has_no_space());
   EXPECT_EQ(Write("without a limit", "x"), "");
 }
 
@@ -154,7 +154,7 @@ TEST_F(TenantsTest, APrefixThatRunsAway_LeavesTheOthersTheirLimits) {
   EXPECT_THAT(RewriteUntilRefused("/a/pod", 2000), HasSubstr("of history"));
   for (int i = 0; i < 105; ++i) ASSERT_EQ(Write(base::StrCat("/b/", i), ObjectOf(kLarge)), "") << i;
   Pause(std::chrono::seconds(1));
-  EXPECT_FALSE(cluster_.node(0).has_no_space());
+  EXPECT_FALSE(cluster_.node(0).space().has_no_space());
   EXPECT_EQ(Write("/a/pod", ObjectOf(2000, /*is_being_deleted=*/true)), "");
 }
 
@@ -203,7 +203,7 @@ TEST_F(TenantsTest, AWriteThatALimitRefuses_RaisesNoAlarm) {
   EXPECT_THAT(Write("/a/huge", ObjectOf(1'400'000)),
               HasSubstr("the prefix \"/a/\" may take 1.0 MB, and has 0 B of keys"));
   Pause(std::chrono::seconds(2));
-  EXPECT_FALSE(cluster_.node(0).has_no_space());
+  EXPECT_FALSE(cluster_.node(0).space().has_no_space());
 }
 
 TEST_F(TenantsTest, Table_FindsTheLimitsOfAKey) {

@@ -34,7 +34,7 @@ class Removal : public ::testing::Test {
                                                          [this](base::Task done) {
                                                            if (std::exchange(has_clients_, false))
                                                              ++dismissals_;
-                                                           node(kLeaving).consensus().PostAfter(
+                                                           node(kLeaving).executors().consensus.PostAfter(
                                                                milliseconds(300), std::move(done));
                                                          },
                                                      .let_back =

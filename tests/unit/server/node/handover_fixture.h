@@ -18,7 +18,7 @@ class NextLeaderTest : public ::testing::TestWithParam<size_t> {
  protected:
   static size_t right() { return GetParam(); }
   static size_t wrong() { return 3 - GetParam(); }
-  Node& node(size_t member) { return cluster_->node(member); }
+  NodeWithFeatures& node(size_t member) { return cluster_->node(member); }
 
   void Start(std::optional<size_t> preferred = std::nullopt) {
     sim::SimCluster::Options options;

@@ -19,10 +19,10 @@ using sim::SimCluster;
 using std::chrono::seconds;
 
 std::shared_ptr<AutoCompactor> StartCompactor(SimCluster& cluster, size_t i, Gate& gate) {
-  Node& node = cluster.node(i);
+  NodeWithFeatures& node = cluster.node(i);
   return StartAutomaticCompaction(gate, [&node] { return CompactionFacts(node, /*is_embedded=*/false); },
-                                  node.background(),
-                                  {cluster.fs(i), cluster.DiskOf(i).member_dir, node.bulk()});
+                                  node.executors().background,
+                                  {cluster.fs(i), cluster.DiskOf(i).member_dir, node.executors().bulk});
 }
 
 // Some clients write a key before they compact, and that write is refused while there is no space. So members
@@ -98,7 +98,7 @@ int64_t CompactedWhileFull(base::Nanos keep_time, int keys) {
     auto put = cluster.Put(0, std::to_string(i % keys), std::string(20'000, 'v'));
     EXPECT_TRUE(cluster.RunUntil([&] { return put->finished; }));
   }
-  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.node(0).has_no_space(); }));
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.node(0).space().has_no_space(); }));
   cluster.RunFor(std::chrono::minutes(15));
   return cluster.node(0).store().compact_revision();
 }
@@ -116,7 +116,7 @@ TEST(AutomaticCompaction, NoSpace_TheRetentionThatAVoterRemembersApplies) {
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.WaitForLeader());
   const size_t leader = *cluster.Leader(), follower = (leader + 1) % 3;
-  RevisionTimes saved(cluster.node(follower).background().clock(), "");
+  RevisionTimes saved(cluster.node(follower).executors().background.clock(), "");
   saved.Record(1, std::chrono::minutes(20), {.time = std::chrono::minutes(20)});
   ASSERT_TRUE(
       base::WriteFileAtomically(cluster.fs(follower),
@@ -130,7 +130,7 @@ TEST(AutomaticCompaction, NoSpace_TheRetentionThatAVoterRemembersApplies) {
     auto put = cluster.Put(leader, "k", std::string(20'000, 'v'));
     ASSERT_TRUE(cluster.RunUntil([&] { return put->finished; }));
   }
-  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.node(leader).has_no_space(); }));
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.node(leader).space().has_no_space(); }));
   cluster.RunFor(std::chrono::minutes(19));
   EXPECT_EQ(cluster.node(leader).store().compact_revision(), -1);
   cluster.RunFor(std::chrono::minutes(4));
@@ -152,7 +152,7 @@ TEST(AutomaticCompaction, AFullLimit_CostsNoHistory) {
   put("/_kvd/limits//a/", R"({"max_bytes":1000000})");
   for (int i = 0; i < 220; ++i) put("/a/state", std::string(128 << 10, 'v'));
   cluster.RunFor(std::chrono::minutes(15));
-  EXPECT_FALSE(cluster.node(0).has_no_space());
+  EXPECT_FALSE(cluster.node(0).space().has_no_space());
   EXPECT_EQ(cluster.node(0).store().compact_revision(), -1);
 }
 
