@@ -41,7 +41,7 @@ health::MemberFacts ViewOfMember(const NodeCore& core, const ClusterView& view, 
   }
   const std::optional<kvdpb::Report>& report = response->second;
   status.set_version(report ? std::string(kEtcdVersion) : ApiVersionOfEtcd(view));
-  if (report && report->has_details()) {
+  if (report) {
     facts.Take(report->details());
     facts.epoch = report->details().history();
     status.set_leader(report->details().leader());

@@ -15,7 +15,7 @@ namespace kvd::server {
 
 class EpochKeeper;
 
-// By the ID of each member that has responded, this one included. Nothing stands for etcd and kvd before 0.4.
+// By the ID of each member that has responded, this one included. Nothing stands for etcd.
 using Responses = std::map<uint64_t, std::optional<kvdpb::Report>>;
 
 // A member without a response still counts as running while it is connected. If `has_asked_all`, its state is unknown.

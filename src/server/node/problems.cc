@@ -169,8 +169,7 @@ health::ClusterReport Problems::OwnVerdict() const {
   const health::ClusterFacts facts = ViewOfCluster(core_, parts_.epoch, responses, /*has_asked_all=*/false);
   health::ClusterReport verdict = health::Judge(facts);
   std::erase_if(verdict.problems, [&](const health::ClusterReport::Problem& problem) {
-    const auto report = facts.reports.find(problem.member);
-    return problem.member != core_.member_id && report != facts.reports.end() && report->second.has_details();
+    return problem.member != core_.member_id && facts.reports.contains(problem.member);
   });
   return verdict;
 }

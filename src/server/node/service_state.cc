@@ -150,8 +150,8 @@ ServiceState::Comparison ServiceState::CompareWithVoters() {
   // back.
   const auto works = [is_out = phase() == ServicePhase::kOutOfService,
                       has_leader = replica.has_leader()](const Voter& voter) {
-    const bool follows_leader = has_leader || voter.report == nullptr || !voter.report->has_details() ||
-                                voter.report->details().leader() != 0;
+    const bool follows_leader =
+        has_leader || voter.report == nullptr || voter.report->details().leader() != 0;
     return is_out || (voter.fitness != kvdpb::Report::UNABLE && follows_leader);
   };
   Comparison comparison;

@@ -75,7 +75,7 @@ void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::Sta
     take(is_related ? report->applied_index() : 0, report->fitness(), is_related && report->serves());
     voter.report = std::make_shared<const kvdpb::Report>(*std::move(report));
   } else if (response.ok() && response->status == 404) {
-    // etcd and kvd before 0.4 say nothing. They are taken to apply the committed entries that they have.
+    // Members of etcd send no report. They are taken to apply the committed entries that they have.
     take(core_.replica.state().commit, kvdpb::Report::FIT, true);
     voter.report = nullptr;
     for (const RaftDriver::Lag& lag : core_.replica.driver().Lags()) {

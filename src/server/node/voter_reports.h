@@ -38,7 +38,7 @@ class VoterReports {
     base::Nanos failed_at{0};
     base::Nanos failure_valid_until{0};
     base::Nanos responded_at = base::Nanos::min();
-    std::shared_ptr<const kvdpb::Report> report = nullptr;  // null for etcd and kvd before 0.4
+    std::shared_ptr<const kvdpb::Report> report = nullptr;  // null for etcd
     base::Nanos valid_until{0};                             // after it, the fields below are out of date
     uint64_t applied = 0;
     int fitness = 0;  // a kvdpb::Report::Fitness

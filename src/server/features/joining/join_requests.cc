@@ -25,7 +25,7 @@ constexpr size_t kMaxJoinBodyBytes = 4096;
 // A learner that has just been added connects within this time.
 constexpr base::Nanos kLearnerPatience = std::chrono::seconds(10);
 
-// The program kvd and libkvd 0.4 send no token.
+// The program kvd sends no token.
 bool HasOtherToken(const std::string& body, const std::string& token) {
   const base::Json request = base::ParseJson(body).value_or(base::Json());
   const auto theirs = request.find(kJoinTokenField);

@@ -1,5 +1,5 @@
 // What members tell one another about the preferred leader (preferred_leader.h): the body of a POST to
-// peer_path::kLeadership, and of its response. etcd and kvd 0.2 respond with 404.
+// peer_path::kLeadership, and of its response. Members of etcd respond with 404.
 //
 // Thread-safety: pure functions.
 #pragma once

@@ -16,10 +16,9 @@ namespace {
 // A voter is asked once in an election timeout.
 constexpr int kTimeoutsForFirstReport = 3;
 
-// Null unless the voter tells them.
+// Null for a member of etcd, and before the first report.
 const kvdpb::Duties* DutiesOf(const VoterReports::Voter& voter) {
-  return voter.report != nullptr && voter.report->details().has_duties() ? &voter.report->details().duties()
-                                                                         : nullptr;
+  return voter.report == nullptr ? nullptr : &voter.report->details().duties();
 }
 
 // A path need not be UTF-8.

@@ -150,7 +150,7 @@ void ClusterVersion::AskMembers(absl::AnyInvocable<void(const Common&)> done) {
   }
 }
 
-// A member that gives no apply level is of etcd or an older kvd. All versions of etcd count as
+// A member that gives no apply level is one of etcd. All versions of etcd count as
 // kApplyLevelOfEtcd. The kvd without apply levels calls itself 3.7.1, as etcd may too. A path on which both
 // allow only POST tells them apart: they refuse a GET with different texts.
 void ClusterVersion::AskMember(const std::vector<std::string>& urls,

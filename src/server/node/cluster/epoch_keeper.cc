@@ -241,7 +241,7 @@ bool EpochKeeper::Save(const EpochState& wanted) {
 
 void EpochKeeper::Settle() {
   const std::shared_ptr<const ClusterView> view = parts_.members.View();
-  // A member of etcd or of an earlier version has sent this one its log without a greeting.
+  // A member of etcd has sent this one its log without a greeting.
   if (HasRun(view->Find(view->local_id))) {
     return Fail(base::StrCat(ReasonOf(Kinship::kOwnLogLost), ", and the other members have kept their data"));
   }

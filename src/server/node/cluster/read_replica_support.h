@@ -1,4 +1,4 @@
-// Asks the members whether they support read replicas. Members of etcd and of older versions would count replicas
+// Asks the members whether they support read replicas. Members of etcd would count replicas
 // against --max-learners when they apply the log, and would then have other members than the rest.
 //
 // Thread-safety: may be called from any thread. Ownership: borrows `cluster` during the call.

@@ -1,4 +1,4 @@
-// Judges members of etcd and of kvd 0.2.0, which send no greeting (server/membership/epoch.h), by their member
+// Judges members of etcd, which send no greeting (server/membership/epoch.h), by their member
 // list. It is for a peer that has not published itself in this member's history. If the peer's own list says that
 // it has, its data are those of another history: it has missed a restore, for example.
 //

@@ -45,7 +45,7 @@ std::string EncodeDigestRequest(const DigestRequest& request);
 // Nothing if the bytes are no such request.
 std::optional<DigestRequest> DecodeDigestRequest(std::string_view bytes);
 
-// The HTTP statuses of the response. Members of etcd and of older versions respond with kDigestUnsupported too.
+// The HTTP statuses of the response. Members of etcd respond with kDigestUnsupported too.
 inline constexpr int kDigestReady = 200;
 inline constexpr int kDigestRunning = 202;      // the full digest is being calculated
 inline constexpr int kDigestUnsupported = 404;  // the comparison is off, or has another version
