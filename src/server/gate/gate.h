@@ -135,7 +135,7 @@ class Gate {
   int64_t LimitCompaction(int64_t revision, bool is_offer) const;
   // Whether the quota or the volume is full, or soon will be.
   bool IsShortOfSpace() const;
-  // Duties::Remember, with the retention of GateOptions::compaction_limit; and Duties::Recall.
+  // SharedSettings::Remember, with the retention of GateOptions::compaction_limit; and SharedSettings::Recall.
   KeyRetention RememberRetention();
   void RecallRetention(const KeyRetention& saved);
 

@@ -31,7 +31,7 @@ class LeaseGate {
   void Grant(const Caller& caller, int64_t id, int64_t ttl_s, ApplyCallback done, Requester requester = {});
   // Errors, besides those of Gate::Propose: kLeaseNotFound.
   void Revoke(const Caller& caller, int64_t id, ApplyCallback done, Requester requester = {});
-  // As LeaseKeeper::Renew. A renewal that is refused gets its error once it is the first one. Errors: kStopped,
+  // As LeaseKeeper::Renew. A keep-alive that is refused gets its error once it is the first one. Errors: kStopped,
   // the kTimeout family, and those of permissions.
   void Renew(const Caller& caller, std::vector<int64_t> ids,
              absl::AnyInvocable<void(Error, std::vector<int64_t> ttls)> done);

@@ -1,4 +1,4 @@
-// Passes renewals and questions for the time to live on to whichever member leads, which may be this one by then. Any
+// Passes keep-alives and questions for the time to live on to whichever member leads, which may be this one by then. Any
 // number of calls share a few connections (docs/decisions/0037-renewals-share-a-round.md).
 //
 // Thread-safety: thread-safe. Callbacks run on any thread. Deadlines are monotonic.

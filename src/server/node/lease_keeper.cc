@@ -13,7 +13,7 @@ namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kReadRetry = std::chrono::milliseconds(50);
-// A renewal that takes less has not held up its client noticeably.
+// A keep-alive that takes less has not held up its client noticeably.
 constexpr base::Nanos kPromptRenewal = std::chrono::milliseconds(250);
 // Requests to revoke that are under way at a time: enough to share the writes of the log, and few enough to
 // leave room for clients.
@@ -55,12 +55,12 @@ LeaseKeeper::LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& 
 
 // --- Requests. ---
 
-// A leader that was paused or cut off may not know that another one has taken over and revoked the lease. A
-// new leader may not know that its predecessor has revoked it. So a renewal counts only after a round to the
+// A leader that was paused or cut off may not know that another one was elected and has revoked the lease. A
+// new leader may not know that its predecessor has revoked it. So a keep-alive counts only after a round to the
 // quorum.
 //
 // That round also waits for this member's disk, but the followers commit a revocation without it. So expiry pauses
-// meanwhile. It pauses for all leases, because the other renewals of a stream wait behind this one.
+// meanwhile. It pauses for all leases, because the other keep-alives of a stream wait behind this one.
 void LeaseKeeper::RenewHere(std::vector<int64_t> ids, Renewed done) {
   if (KVD_MUTANT("lease_expires_during_renewal")) {
     return cluster_.LinearizableRead([this, ids, done = std::move(done)](Error error) mutable {
@@ -99,7 +99,7 @@ void LeaseKeeper::FinishRenewal(bool confirmed, Pause pause, const std::vector<i
   done(Error::kNotLeader, {});
 }
 
-// Clients that were held up get as much time again to send their renewals.
+// Clients that were held up get as much time again to send their keep-alives.
 void LeaseKeeper::ResumeExpiry(Pause pause) {
   const base::Nanos waited = Now() - pause.begun;
   if (waited < kPromptRenewal) return lessor_.ResumeExpiry(pause.token);

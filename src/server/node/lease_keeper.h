@@ -1,4 +1,4 @@
-// The leader's duties for leases. Only the leader knows when a lease expires, so it renews leases, tells
+// What the leader does for leases. Only the leader knows when a lease expires, so it renews leases, tells
 // their remaining time and revokes expired ones. Other members pass these requests on to its peer port
 // (lease_forwarder.h), and so does a leader that loses the leadership meanwhile.
 //
@@ -41,7 +41,7 @@ class LeaseKeeper {
               base::Executor& apply, base::Executor& background, base::Executor& lists);
 
   using Renewed = LeaseForwarder::Renewed;
-  // Renews leases with one round to the quorum. A renewal that has to wait (Lessor::Renew) is made alone, so
+  // Renews leases with one round to the quorum. A keep-alive that has to wait (Lessor::Renew) is made alone, so
   // that the TTLs of the others are not old when they are reported.
   // REQUIRES: there is an ID. Errors: kTimeout, kStopped.
   void Renew(std::vector<int64_t> ids, Renewed done);
@@ -67,7 +67,7 @@ class LeaseKeeper {
 
   // The number of leases that this member has revoked because they had expired.
   uint64_t expired() const { return expired_.value(); }
-  // When this member has last had a renewal for another leader; monotonic.
+  // When this member has last had a keep-alive for another leader; monotonic.
   base::Nanos forwarded_at() const { return forwarded_at_.load(std::memory_order_relaxed); }
 
  private:

@@ -221,7 +221,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       OwnMembership::Events{.on_ready = [this] { OnCaughtUp(); },
                             .on_removed =
                                 [this, is_restored] {
-                                  // Its ID is that of a founder, which the members that are not restored yet may have removed.
+                                  // Its ID is that of an initial member, which the members that are not
+                                  // restored yet may have removed.
                                   if (!is_restored || epoch_->may_publish())
                                     return events_.on_end(End::kRemoved, "");
                                   events_.on_end(End::kOtherEpoch,
@@ -424,7 +425,7 @@ void Node::RecordLeaseTime() {
 }
 
 void Node::Stop() {
-  // No other member has taken over, so none may have counted the time of the leases.
+  // No other member has become the leader, so none may have counted the time of the leases.
   RecordLeaseTime();
   integrity_->Stop();
   replica_->Stop();

@@ -49,7 +49,7 @@ struct NodeLimits {
   uint64_t snapshot_cost_bytes = 8 << 20;     // a snapshot counts as the database and this much
   base::Nanos lease_checkpoint_interval = std::chrono::minutes(5);
   size_t watch_queue_bytes = 4 << 20;     // of one stream; its watchers fall behind beyond it
-  size_t watch_slice_events = 1000;       // read from history at a time
+  size_t watch_slice_events = 1000;       // of old revisions, read at a time
   size_t watch_backlog_bytes = 64 << 20;  // of published events that wait for delivery
   size_t watch_previous_bytes = 4 << 20;  // of previous records that are read for watches at a time
   size_t max_watch_bytes = SIZE_MAX;      // of the watches of all clients, without their events
@@ -65,7 +65,7 @@ struct NodeOptions {
   int election_ticks = 10;         // heartbeats in an election timeout
   int patience_ticks = 0;          // as in raft::Config
   uint64_t scrub_rate = 0;         // bytes per second; 0: no limit
-  base::Nanos keep_time{0};        // of the key history; 0: not set
+  base::Nanos keep_time{0};        // retention of old revisions; 0: not set
   int64_t keep_revisions = 0;      // likewise
   bool lease_checkpoints = false;  // etcd's, for members of etcd that have its feature gate
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore

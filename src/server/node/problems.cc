@@ -128,7 +128,7 @@ void Problems::Collect(bool with_verdict, std::function<void(const kvdpb::Proble
   };
   std::vector<Member> others = core_.cluster.View()->Members();
   std::erase_if(others, [&](const Member& member) {
-    // A member of another history is not active, and belongs into the verdict.
+    // A member of another epoch is not active, and belongs into the verdict.
     const bool may_respond =
         core_.network.ActiveSince(member.id) || (with_verdict && parts_.epoch.refused_members() > 0);
     return member.id == core_.member_id || !may_respond;

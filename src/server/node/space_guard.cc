@@ -43,7 +43,7 @@ std::optional<uint64_t> EarlyFlushBytes(uint64_t growth, const storage::EngineSi
   return bytes < kMostBytes ? std::optional(bytes) : std::nullopt;
 }
 
-// An upper bound of the disk space that writes have taken. A put is in the log, the history and the latest records.
+// An upper bound of the disk space that writes have taken. A put is in the log, the key history and the latest records.
 uint64_t WrittenBytes(const storage::Store& store) {
   constexpr uint64_t kOverheadBytes = 256;
   const storage::StoreStats& stats = store.stats();
@@ -105,7 +105,7 @@ bool SpaceGuard::HistoryFillsSpace(uint64_t quota) const {
   if (!disk_nearly_full()) return false;
   // Puts return at a little more than the reserve. Not positive if the volume of the database does not lack bytes.
   const int64_t missing = static_cast<int64_t>(disk_reserve() / 5) - disk_.databases().budget().Surplus();
-  // The files are compressed, so the history counts with its share of them.
+  // The files are compressed, so old revisions count with their share of them.
   const storage::EngineSizes sizes = store_.engine_sizes();
   const double share = static_cast<double>(size - live) / static_cast<double>(size);
   return missing > 0 &&

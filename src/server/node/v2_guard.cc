@@ -19,7 +19,7 @@ constexpr base::Nanos kV2WarningInterval = std::chrono::minutes(1);
 constexpr std::string_view kUnknownV2Keys =
     "/1/ (perhaps others: the join was interrupted; to find out, remove the member and add it again)";
 
-// Only members of etcd 3.5 and older keep v2 data. Without them, the v2 requests in the log are history. A
+// Only members of etcd 3.5 and older keep v2 data. Without them, the v2 requests in the log are obsolete. A
 // cluster whose version is kept for the way back has had a member of kvd that accepted the loss.
 bool HasMembersWithV2Store(const ClusterView& cluster) {
   return !cluster.downgrade.enabled && (!cluster.version || *cluster.version < kFirstVersionWithoutV2);

@@ -38,7 +38,7 @@ void VoterReports::Ask() {
     if (member.id == core_.member_id || member.is_learner) continue;
     Voter& voter = voters_.try_emplace(member.id, Voter{.id = member.id}).first->second;
     if (std::exchange(voter.asking, true)) continue;
-    // After a failure, the request gets as much time as a renewal: the voter may only be far away.
+    // After a failure, the request gets as much time as a keep-alive: the voter may only be far away.
     const base::Nanos timeout =
         voter.failing_since ? core_.options.RequestTimeout() : core_.options.ElectionTimeout();
     core_.network.Ask(
@@ -69,7 +69,7 @@ void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::Sta
     voter.serves = serves;
   };
   if (std::optional<kvdpb::Report> report = DecodeReport(core_.cluster_id, id, response)) {
-    // The index of another history says nothing about this member, and its members cannot take over its clients.
+    // The index of another epoch says nothing about this member, and its members cannot serve its clients.
     const uint64_t epoch = report->details().history(), own = epoch_.id();
     const bool is_related = epoch == 0 || own == 0 || epoch == own;
     take(is_related ? report->applied_index() : 0, report->fitness(), is_related && report->serves());

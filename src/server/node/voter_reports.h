@@ -1,5 +1,5 @@
 // What the other voters have last said about their state (peer_path::kState). Nothing is sent unless Ask is called.
-// The requests take the same way as forwarded renewals of leases, so their failures show that those fail.
+// The requests take the same way as forwarded keep-alives of leases, so their failures show that those fail.
 //
 // Thread-safety: Copy on any thread; the rest on the consensus executor. Times are monotonic. Ownership: borrows
 // everything; the executors must have stopped before it is destroyed.

@@ -18,7 +18,7 @@ namespace {
 
 // Client requests are refused beyond so many committed entries that are not applied yet, as etcd does.
 constexpr uint64_t kMaxApplyGap = 5000;
-// How long etcd leaves a new watch alone before it reads history (ETCD: syncWatchersLoop).
+// How long etcd leaves a new watch alone before it reads old revisions (ETCD: syncWatchersLoop).
 constexpr base::Nanos kCatchUpLimit = std::chrono::milliseconds(100);
 // Between two attempts to propose a change of the membership.
 constexpr base::Nanos kConfChangeRetry = std::chrono::milliseconds(20);

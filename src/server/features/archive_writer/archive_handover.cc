@@ -17,7 +17,7 @@ kvdpb::Duties::Writer WriterOf(const VoterReports::Voter& voter) {
   return voter.report == nullptr ? kvdpb::Duties::NONE : voter.report->details().duties().writer();
 }
 
-// Whether each voter that `leader` reaches would have a leader in `successor` too. etcd sends no report, and counts as
+// Whether each voter that `leader` reaches would have a leader in `next_leader` too. etcd sends no report, and counts as
 // reaching all.
 bool KeepsAllVoters(uint64_t next_leader, uint64_t leader, const kvdpb::ProblemsResponse& all,
                     const ClusterView& view) {

@@ -23,11 +23,11 @@ namespace kvd::server {
 
 class InitialMemberNotices {
  public:
-  // Sends nothing if `founders` is empty.
+  // Sends nothing if `initial_members` is empty.
   InitialMemberNotices(InitialMemberList initial_members, const Cluster& cluster, PeerNetwork& network,
                        base::Executor& background);
 
-  // To be called several times a second. Also logs a warning when the founders are no majority of the members.
+  // To be called several times a second. Also logs a warning when the initial members are no majority of the members.
   void Send();
   // Sends one notice to a machine without data, whose settings may name none of the present members. Any thread.
   void SendTo(const std::string& url);
@@ -40,7 +40,7 @@ class InitialMemberNotices {
   const Cluster& cluster_;
   PeerNetwork& network_;
   base::Executor& background_;
-  // For each founder: a notice is under way. Shared with the network's thread.
+  // For each initial member: a notice is under way. Shared with the network's thread.
   const std::shared_ptr<std::vector<std::atomic<bool>>> sending_;
 
   base::ThreadRole role_;

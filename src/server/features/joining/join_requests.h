@@ -30,7 +30,7 @@ namespace kvd::server {
 
 class JoinRequests {
  public:
-  // If `founders` is empty and not open, only the survivors of a failover are admitted.
+  // If `initial_members` is empty and not open, only the survivors of a failover are admitted.
   JoinRequests(InitialMemberList initial_members, const Cluster& cluster, const PeerNetwork& network,
                ClusterAccess& access, MembershipChanges& members, const Failover& failover,
                const AuthStore& auth, base::Executor& passwords)
@@ -44,10 +44,13 @@ class JoinRequests {
         passwords_(passwords) {}
 
   // Adds the sender as a learner with a new ID, and responds with all members. A member with the same peer URLs is
-  // removed first, because the sender may have voted under its ID. HTTP status 409: that member is connected, so it
-  // is another process. 401: the sender needs a login. 412: its login is wrong, or with a further member the founders would be no majority, or the sender cannot have
-  // the role that it asks for, or has another token. 503: try again. In a store with a token, a learner that is in the
-  // way is removed once it has been unreachable for ten seconds.
+  // removed first, because the sender may have voted under its ID. In a store with a token, a learner that is in the
+  // way is removed once it has been unreachable for ten seconds. The HTTP statuses of a refusal:
+  //
+  //   401  the sender needs a login
+  //   409  a member with these peer URLs is connected, so it is another process
+  //   412  the sender's login, token or role is wrong, or the initial members would no longer be a majority
+  //   503  the sender should try again
   void Serve(const PeerRequest& request, PeerReceiver::Respond respond);
   // kBecomeReplicaPath: the learner with the ID in the body becomes a read replica. This needs no `auto`, because
   // an operator has added the learner. The response is as above.

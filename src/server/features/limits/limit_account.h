@@ -51,7 +51,7 @@ class LimitAccount {
   // The store has changed without Count.
   void MeasureAgain() { Measure({}); }
 
-  // What keys and history lack up to the limit.
+  // What keys and old revisions lack up to the limit.
   int64_t Promised();
   kvdpb::LimitUse Report(FreeSpace free, base::Nanos now);
 
@@ -70,7 +70,7 @@ class LimitAccount {
   std::atomic<int64_t> puts_under_way_{0};
   std::atomic<int64_t> bytes_under_way_{0};
   std::atomic<int64_t> growth_under_way_{0};
-  // The live bytes are at most `live_base_ + written_`. With the history they are at most `total_base_ + written_`.
+  // The live bytes are at most `live_base_ + written_`. With old revisions they are at most `total_base_ + written_`.
   std::atomic<int64_t> written_{0};
   std::atomic<int64_t> live_base_{0};
   std::atomic<int64_t> total_base_{0};

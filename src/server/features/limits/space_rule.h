@@ -1,8 +1,8 @@
 // The rule by which a limit of bytes admits puts (decision 58).
 //
-// The keys of a prefix may take its `max_bytes`. Keys and history together may exceed that, as long as the store keeps a quarter
-// of the excess free. So the prefix with the largest excess is refused first, and the store never runs full of history. The
-// excess must also leave the space that other limits still promise, but no more of it than its own size.
+// The keys of a prefix may take its `max_bytes`. With their old revisions they may exceed that, while the store keeps a
+// quarter of the excess free. So the prefix with the largest excess is refused first, and the store never fills with old
+// revisions. The excess must also leave the space that other limits still promise, but no more of it than its own size.
 //
 // A full prefix must still be able to delete as Kubernetes does: by updates that add a few bytes, while its controllers renew
 // their leases. Such updates get further parts of the free space.
@@ -19,7 +19,7 @@ namespace kvd::server {
 // Of the whole store.
 struct FreeSpace {
   int64_t bytes = 0;     // may be negative
-  int64_t promised = 0;  // what keys and history lack up to their limits; may exceed `bytes`
+  int64_t promised = 0;  // what keys and old revisions lack up to their limits; may exceed `bytes`
 };
 
 struct PrefixSpace {
@@ -54,10 +54,10 @@ enum class SpaceVerdict { kFits, kKeysAreFull, kHistoryIsFull };
 SpaceVerdict JudgeSpace(const PrefixSpace& space, const PutSizes& sizes,
                         absl::FunctionRef<bool()> marks_deletions);
 
-// The used part of what the keys, or keys and history, may take. From 1 on, a new key is refused.
+// The used part of what the keys, or keys and old revisions, may take. From 1 on, a new key is refused.
 double FillOfKeys(const PrefixSpace& space);
 double FillOfHistory(const PrefixSpace& space);
-// Whether a store of this size can have a prefix whose history is full.
+// Whether a store of this size can have a prefix whose old revisions have reached their limit.
 bool CanHistoryBeFull(int64_t size, FreeSpace free);
 
 }  // namespace kvd::server

@@ -38,7 +38,7 @@ class SharedSettings {
   void SetArchive(Archive archive);
 
   kvdpb::Duties Own() const;
-  // Of the other voters that tell them. Their `wall_time` is advanced to now.
+  // The settings of the other voters that have reported them. Their `wall_time` is advanced to now.
   std::vector<kvdpb::Duties> OfOthers() const;
   // The longest retention that this member or another voter states.
   KeyRetention Stated() const;
@@ -49,9 +49,9 @@ class SharedSettings {
   void Recall(const KeyRetention& saved);
   // Of this member and the other voters, in bytes. Nothing if none has a quota.
   std::optional<uint64_t> LowestQuota() const;
-  // Whether a voter has just connected, and has not told them yet.
+  // Whether a voter has just connected, and has not reported its settings yet.
   bool AwaitsVoter() const;
-  // Whether this member leads, or knows the duties of the leader.
+  // Whether this member leads, or knows the settings of the leader.
   bool KnowsLeader() const;
 
   const Archive& archive() const { return archive_; }

@@ -116,7 +116,7 @@ absl::Status EpochKeeper::OnGreeting(uint64_t peer, std::string_view greeting) {
   refused_.erase(peer);
   met_nameless_ = met_nameless_ || (theirs->blank && theirs->id == 0);
   if (state_.id == 0 && theirs->id != 0) {
-    // A restore brings back the IDs of the founders. A leftover member may know one of them as removed.
+    // A restore brings back the IDs of the initial members. A leftover member may know one of them as removed.
     if (theirs->removed_you) return absl::UnavailableError("the other member has removed this one");
     state_.id = theirs->id;
     parts_.background.Post([this] {
@@ -124,8 +124,8 @@ absl::Status EpochKeeper::OnGreeting(uint64_t peer, std::string_view greeting) {
       Check(ready_);
     });
   }
-  // The first entries of all foundings are equal. So a founder could continue its log with the entries of a second
-  // history if a crash made it forget the first one.
+  // The first entries of all foundings are equal. So an initial member could continue its log with the entries of a second
+  // epoch if a crash made it forget the first one.
   const bool is_initial_member = state_.blank && state_.origin != 0;
   if (is_initial_member && theirs->id != saved_.id && theirs->id != 0) {
     return absl::UnavailableError("a member still stores its history");
@@ -258,8 +258,8 @@ void EpochKeeper::Settle() {
   events_.on_settled();
 }
 
-// A founder that has heard of an ID never proposes one: with others like it, it could serve an empty store under
-// the name of a history that has data.
+// An initial member that has heard of an ID never proposes one: with others like it, it could serve an empty store under
+// the name of an epoch that has data.
 bool EpochKeeper::InitialMemberHasItsEpoch(const EpochState& now) {
   const uint64_t in_lease = InLease(now.id != 0 ? GenerationOf(now.id) : now.first_generation);
   if (in_lease != 0) {
@@ -269,7 +269,7 @@ bool EpochKeeper::InitialMemberHasItsEpoch(const EpochState& now) {
                       ", but other members have history ", base::HexId(id())));
     return false;
   }
-  // A backup can have an alarm. Unless that is about to end, the history gets its ID only once it has.
+  // A backup can have an alarm. Unless that is about to end, the epoch gets its ID only once it has.
   if (now.id == 0 && GrantsAreRefused()) return !options_.alarm_ends();
   if (asking_) return false;
   if (now.id == 0) {
@@ -286,8 +286,8 @@ bool EpochKeeper::InitialMemberHasItsEpoch(const EpochState& now) {
   return false;
 }
 
-// A joining member gets its whole log from the leader. But the founders may not have chosen the ID yet. A member that
-// stored its state without that ID and then crashed would look older than the history.
+// A joining member gets its whole log from the leader. But the initial members may not have chosen the ID yet. A
+// member that stored its state without that ID and then crashed would look older than the epoch.
 bool EpochKeeper::JoinerHasItsEpoch() {
   {
     base::MutexLock lock(mutex_);
@@ -366,7 +366,7 @@ void EpochKeeper::OnRequestDone(Error error) {
 }
 
 // One member with a wrong data directory must not stop the others, so a majority of the voters must differ. For a
-// blank member half of them are enough: it has nothing to lose. A blank peer does not count, since it has no history.
+// blank member half of them are enough: it has nothing to lose. A blank peer does not count, since it has no epoch.
 void EpochKeeper::StopIfInMinority() {
   const std::shared_ptr<const ClusterView> view = parts_.members.View();
   size_t voters = 0;

@@ -1,5 +1,5 @@
-// Keeps a member within its history (server/membership/epoch.h). It agrees on the ID with the other members
-// through the log, stores it in the data directory, and makes and checks greetings. A member whose history is not
+// Keeps a member within its epoch (server/membership/epoch.h). It agrees on the ID with the other members
+// through the log, stores it in the data directory, and makes and checks greetings. A member whose epoch is not
 // that of the majority stops.
 //
 // Thread-safety: see each method. Ownership: borrows everything; the executors must have stopped before it is
@@ -74,7 +74,7 @@ class EpochKeeper {
     const uint64_t known = id();
     return known != 0 && InLease(GenerationOf(known)) != known;
   }
-  // False while the member is blank: it must first know its history, and store that it is about to take part.
+  // False while the member is blank: it must first know its epoch, and store that it is about to take part.
   bool may_publish() const;
   // The members that this one has refused in the last seconds.
   size_t refused_members() const;
@@ -104,7 +104,7 @@ class EpochKeeper {
   void Adopt(uint64_t id);
   // False if the store cannot be read.
   bool AdoptStoredId();
-  // The history in the lease of this generation; 0 if there is none.
+  // The epoch in the lease of this generation; 0 if there is none.
   uint64_t InLease(uint32_t generation) const;
   bool Replayed() const;
   bool GrantsAreRefused() const;

@@ -125,7 +125,7 @@ void OwnMembership::OnRemoved() {
 
 // A member that was removed while it was away learns it only from the answers of the others. But a single
 // member can be wrong or hostile, and must not end the rest of the cluster. So most others must say so.
-// The few may belong to another history, so the silence of the rest proves nothing.
+// The few may belong to another epoch, so the silence of the rest proves nothing.
 void OwnMembership::OnToldRemoved(uint64_t by) {
   background_role_.AssertHeld();
   const std::shared_ptr<const ClusterView> view = WithoutOtherReplicas(members_.View());
@@ -144,8 +144,8 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
   // A leader has a majority that follows it. If it is removed, it applies that itself or loses the majority.
   if (most && !cluster_.is_leader()) {
     if (ready()) return apply_.Post([this] { OnRemoved(); });
-    // A restored member has the ID of a founder, which the members that are not restored yet may have removed. If it
-    // publishes itself meanwhile, it belongs to the new cluster.
+    // A restored member has the ID of an initial member, which the members that are not restored yet may have
+    // removed. If it publishes itself meanwhile, it belongs to the new cluster.
     apply_.PostAfter(LingerOf(options_), [this] {
       apply_role_.AssertHeld();
       if (ready() || std::exchange(removed_, true)) return;

@@ -1,6 +1,6 @@
 // Judges members of etcd, which send no greeting (server/membership/epoch.h), by their member
-// list. It is for a peer that has not published itself in this member's history. If the peer's own list says that
-// it has, its data are those of another history: it has missed a restore, for example.
+// list. It is for a peer that has not published itself in this member's epoch. If the peer's own list says that
+// it has, its data are those of another epoch: it has missed a restore, for example.
 //
 // Thread-safety: thread-safe. Ownership: borrows everything; the network and the executors must have stopped
 // before it is destroyed.

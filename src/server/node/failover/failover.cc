@@ -28,7 +28,7 @@ constexpr base::Nanos kStatusMessageTimeout = std::chrono::seconds(2);
 constexpr base::Nanos kListeningTime = 2 * kStatusMessageInterval;
 constexpr base::Nanos kReplayLimit = std::chrono::seconds(30);
 constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
-// A side that gives way has done so by then, also if it had to wait for a call.
+// A side that must shut down has done so by then, even if it had to wait for a call.
 constexpr base::Nanos kTimeToShutDown = kStatusMessageTimeout + 4 * kStatusMessageInterval;
 constexpr base::Nanos kSilenceOfRival = 10 * kStatusMessageInterval;
 
@@ -66,14 +66,14 @@ absl::Status Failover::Load() {
 void Failover::LoadSuccession() {
   Succession succession = SuccessionIn(core_.store, core_.cluster_id);
   const base::MutexLock lock(mutex_);
-  // Only the file has the failovers of kvd 0.4 and 0.5.
+  // In data of kvd 0.4 and 0.5, only the file records a failover.
   if (succession.history() == 0 && PhaseOf(record_) == FailoverPhase::kRecovered)
     AddFormerMembers(record_, succession);
   succession_ = std::move(succession);
 }
 
 // After a crash, a member knows its peers only once it has replayed its log. It calls them at once, so that it finds a
-// successor before it takes a write.
+// recovered member before it takes a write.
 void Failover::OnMembership() {
   LoadSuccession();
   core_.executors.background.Post([this] {
@@ -160,7 +160,7 @@ kvdpb::Standing Failover::OwnStatusMessage() const {
   return own;
 }
 
-// On the wire, the peer URLs and the join URLs are outside the standing.
+// On the wire, the peer URLs and the join URLs are outside the status message.
 FailoverRecord Failover::OwnMessage() const {
   FailoverRecord message;
   kvdpb::Standing own = OwnStatusMessage();

@@ -1,6 +1,6 @@
-// Recoveries within the running members (decision 48). The member that `kvctl failover` chooses records the request and
-// exits; its next start begins a new history (recovery/failover/promotion.h). The members exchange their Standing with members
-// of other histories, and obey the result of recovery/split_brain.h.
+// The part of a recovery that running members do (decision 48). The member that `kvctl failover` chooses records the
+// request and exits. Its next start begins a new cluster epoch (recovery/failover/promotion.h). Members exchange
+// status messages with those of other epochs, and recovery/split_brain.h decides which side shuts down.
 //
 // Thread-safety: Check on the background executor, the rest on any thread. Ownership: borrows everything; the executors
 // and the network must have stopped before it is destroyed.
@@ -58,14 +58,14 @@ class Failover {
   // To be called several times a second.
   void Check();
 
-  // This member is a successor that does not know yet whether it is the only one. It must not serve, or admit a member.
+  // This member was recovered, and does not know yet whether another one was too. It must not serve, or admit a member.
   bool is_tentative() const;
-  // False before the first service, and once it has given way.
+  // False until a recovered member first serves, and once this member shuts down for another side.
   bool may_archive() const;
   Succession succession() const;
   // Whether a survivor had these URLs.
   bool Awaits(const std::vector<std::string>& peer_urls) const;
-  // The peer URLs of a member that serves another history of this cluster, if neither side stops; otherwise empty.
+  // The peer URLs of a member that serves another epoch of this cluster, if neither side stops; otherwise empty.
   std::string Rival() const;
   void ListProblems(const Problems::Add& add) const;
 

@@ -58,7 +58,7 @@ class CorruptionCheck {
   }
   // To be called several times a second. Starts a comparison if one is due and this member leads.
   void Check();
-  // Compares all data once, whoever leads, and tells `done` the standing of this member. Raises no alarm.
+  // Compares all data once, whoever leads, and tells `done` whether the others agree with this member. Raises no alarm.
   void Verify(std::function<void(Agreement)> done);
 
  private:

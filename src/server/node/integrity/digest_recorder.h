@@ -4,7 +4,7 @@
 // and those at the last two multiples of 256, of 512, and so on. Two members that are up to a million entries apart
 // then have an index in common.
 //
-// A running digest costs no read. A full digest reads all keys and their history from the database. It is
+// A running digest costs no read. A full digest reads all keys and their old revisions from the database. It is
 // calculated only on request, from a view that the recorder keeps for some seconds at each comparison mark.
 //
 // Thread-safety: see each method. Ownership: borrows everything; the executors must have stopped before it is

@@ -63,7 +63,7 @@ class PeerReceiver {
   virtual void OnRemoved(uint64_t by) = 0;
   // Member `by` says that it belongs to another cluster. May be called often.
   virtual void OnClusterMismatch(uint64_t /*by*/) {}
-  // What this member tells `peer` about its history, and whether it exchanges messages with a peer that has said
+  // What this member tells `peer` about its epoch, and whether it exchanges messages with a peer that has said
   // `greeting` (epoch_keeper.h).
   virtual std::string GreetingFor(uint64_t peer) = 0;
   virtual absl::Status OnGreeting(uint64_t peer, std::string_view greeting) = 0;
