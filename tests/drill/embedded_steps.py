@@ -53,7 +53,9 @@ class Worker:
         self.process.communicate()
 
 
-class Machine:
+class StoreVolume:
+    """What one machine has of the store: a small volume, and the processes that share the member on it."""
+
     def __init__(self, work, number):
         self.work, self.peer_url, self.volume = work, PEER_URLS[number], work / f"volume-{number}"
         self.directory, self.filler = self.volume / "data", self.volume / "filler"
@@ -198,7 +200,7 @@ def main():
     testing.enter_own_network()
     for seed in range(args.first, args.first + args.seeds):
         work = pathlib.Path(tempfile.mkdtemp(prefix="kvd-embedded-"))
-        machines = [Machine(work, number) for number in range(3)]
+        machines = [StoreVolume(work, number) for number in range(3)]
         try:
             live(seed, args.steps, work, machines)
         finally:

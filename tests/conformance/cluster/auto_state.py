@@ -18,9 +18,6 @@ PATIENCE = 120
 
 
 class AutoMember(BootMember):
-    def command(self):
-        return [self.implementation.binary, *super().command()[1:]]
-
     def wipe(self):
         if self.alive():
             self.kill()

@@ -24,7 +24,9 @@ PAGE = guide.Page("migrating.md")
 DATA, WAL = "/var/lib/etcd/default", "/var/lib/etcd/wal"
 
 
-class Cluster:
+class EtcdServerHosts:
+    """The three machines with Debian's etcd-server, and the keys that they must keep."""
+
     def __init__(self, hosts):
         self.hosts, self.keys = hosts, set()
         self.first, self.with_flags, self.with_file = hosts
@@ -137,7 +139,7 @@ def main():
         if args.way == "migrate":
             shutil.copy(releases.program("3.5", "etcd", build=False), center.packages)
             install_etcd += "; install /packages/etcd /usr/bin"
-        cluster = Cluster(center.add(3))
+        cluster = EtcdServerHosts(center.add(3))
         hosts = cluster.hosts
         on_all(hosts, f"{install_etcd}; systemctl stop etcd; rm -r {DATA}; dpkg -i {package}")
         for host in hosts:

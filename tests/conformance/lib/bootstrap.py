@@ -134,7 +134,7 @@ class BootMember(Member):
     def command(self):
         peer = f"http://{self.advertise}:{self.peer_port}"
         return [
-            self.cluster.implementation.binary,
+            self.implementation.binary,
             "-name", self.name,
             "--data-dir", self.data_dir,
             "--listen-client-urls", self.client_url,

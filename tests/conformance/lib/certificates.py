@@ -55,8 +55,7 @@ class TlsMember(Member):
     """A member with https on both its ports; `implementation` may be another one than that of the cluster."""
 
     def __init__(self, cluster, name, implementation=None):
-        super().__init__(cluster, name)
-        self.implementation = implementation or cluster.implementation
+        super().__init__(cluster, name, implementation)
         self.way = None  # the flags it finds the others by, instead of --initial-cluster
 
     @property

@@ -58,6 +58,14 @@ def free_port():
     raise AssertionError("all ports for tests are in use")
 
 
+def adjacent_ports():
+    """A client port and a peer port. A cluster file gives peers the port after that of clients."""
+    port = free_port()
+    while (following := free_port()) != port + 1:
+        port = following
+    return port, following
+
+
 def tied(command):
     """The command, for a process that is killed when its parent exits."""
     return ["setpriv", "--pdeathsig=KILL", *command]
@@ -230,6 +238,18 @@ class Member:
         result = self.cluster.etcdctl("--command-timeout=60s", "endpoint", "hashkv", "--rev", str(revision), "-w", "json",
                                       endpoint=self, timeout=70)
         return json.loads(result.stdout)[0]["HashKV"]
+
+
+class MemberWithFile(Member):
+    """Takes its URLs from a cluster file, which the test names in `cluster.args` or `extra_args`."""
+
+    def __init__(self, cluster, name):
+        super().__init__(cluster, name)
+        self.client_port, self.peer_port = adjacent_ports()
+
+    def command(self):
+        return [self.implementation.binary, "--name", self.name, "--data-dir", self.data_dir,
+                *self.cluster.args, *self.extra_args]
 
 
 def clean_environment():

@@ -7,15 +7,9 @@ import urllib.request
 
 from lib import guide
 from lib.bootstrap import Process
-from lib.cluster import clean_environment, free_port, wait_until
+from lib.cluster import adjacent_ports, clean_environment, wait_until
 
 NEW_CLUSTER = "https://10.1.0.1:2379"
-
-
-def adjacent_ports():
-    """The first of two. A member of a cluster file has its peer port after its client port."""
-    ports = [free_port() for _ in range(3)]
-    return ports[0] if ports[1] == ports[0] + 1 else ports[1]
 
 
 class Host(contextlib.ExitStack):
@@ -24,7 +18,7 @@ class Host(contextlib.ExitStack):
     def __init__(self, args, page, directory, size, *flags):
         super().__init__()
         self.page, self.directory, self.flags = page, directory, flags
-        self.ports = [adjacent_ports() for _ in range(size)]
+        self.ports = [adjacent_ports()[0] for _ in range(size)]
         self.file, self.pki = f"{directory}/cluster.yaml", f"{directory}/pki"
         self.environment = {**clean_environment(), "KVCTL_CLUSTER_FILE": self.file,
                             "PATH": os.path.abspath(args.bin_dir) + os.pathsep + os.environ["PATH"]}

@@ -13,17 +13,12 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import guide, testing
-from lib.cluster import Cluster, Implementation, Member, clean_environment, wait_until
+from lib.cluster import Cluster, Implementation, Member, MemberWithFile, clean_environment, wait_until
 from lib.members import Walk, recover, remove, until_settled
 from lib.releases import ROOT
 
 ODD = "it's $odd; *"
 ALL_BACK = "All copies of the data are back"
-
-
-class MemberWithFile(Member):
-    def command(self):
-        return [self.implementation.binary, "--name", self.name, "--data-dir", self.data_dir, *self.extra_args]
 
 
 def shell(command, directory="/"):

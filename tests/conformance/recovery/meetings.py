@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.bootstrap import Scratch
 from pairs.installation import Installation
-from pairs.machine import Machine
+from pairs.supervised_member import SupervisedMember
 from pairs.operators import SUPERSEDED, LibraryOperator, Operator
 from pairs.settings import ClusterFile, KubeadmWithoutArchive, Library, Source
 
@@ -49,7 +49,7 @@ def await_exit(site, machine, *texts):
 
 def rehearsal(site, _operator):
     setting, production = site.setting, list(site.machines)
-    spare = Machine(production[0].data_dir.parent, "spare", setting.scheme, setting.environment)
+    spare = SupervisedMember(production[0].data_dir.parent, "spare", setting.scheme, setting.environment)
     site.power_off(*production)
     done, said = site.run(setting.recover_elsewhere(spare, Source(site.backups[-1][0])))
     assert done, said

@@ -13,10 +13,9 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
-from lib.cluster import Cluster, Member, wait_until
+from lib.cluster import Cluster, MemberWithFile, wait_until
 from lib.recoveries import (BARRED, PATIENCE, await_archive, await_report, exits_with, kvutl, listing, recover, save, start,
                             with_archive)
-from pairs.machine import adjacent_ports
 
 MEETING = 4  # seconds; members of two clusters that reach each other have met by then
 
@@ -100,15 +99,6 @@ def founders(args):
             exits_with(member, "no empty cluster is founded; to join it: `kvctl")
             member.extra_args.append("--skip-start-checks=bootstrapped")
         start(*empty)
-
-
-class MemberWithFile(Member):
-    def __init__(self, cluster, name):
-        super().__init__(cluster, name)
-        self.client_port, self.peer_port = adjacent_ports()
-
-    def command(self):
-        return [self.implementation.binary, *self.cluster.args, "--data-dir", self.data_dir, "--name", self.name]
 
 
 def copy(args):

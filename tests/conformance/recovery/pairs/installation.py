@@ -9,7 +9,7 @@ import time
 from lib.cluster import wait_until
 from pairs.client import Client
 from pairs.ledger import Ledger
-from pairs.machine import spawn
+from pairs.supervised_member import spawn
 
 PATIENCE = 150
 

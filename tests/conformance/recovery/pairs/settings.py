@@ -9,7 +9,7 @@ import sys
 from lib import registry
 from lib.bootstrap import DOMAIN, new_token, start_dns
 from lib.cluster import Cluster, clean_environment
-from pairs.machine import Machine
+from pairs.supervised_member import SupervisedMember
 
 PASSWORD = "secret"  # of root, in the cases that turn authentication on
 
@@ -35,7 +35,7 @@ class Setting:
         (directory / "archive").mkdir()
         self.archive = f"file://{directory}/archive"
         self.environment = clean_environment()
-        self.machines = [Machine(directory, f"m{i}", self.scheme, self.environment, mounts_log) for i in range(size)]
+        self.machines = [SupervisedMember(directory, f"m{i}", self.scheme, self.environment, mounts_log) for i in range(size)]
         self.resources = contextlib.ExitStack()
         for machine in self.machines:
             self.resources.callback(machine.unmount_log)
@@ -44,7 +44,7 @@ class Setting:
         self.pem_files = None  # of a client: CA, key, certificate
 
     def service(self, machine):
-        """The commands for Machine.boot."""
+        """The commands for SupervisedMember.boot."""
         raise NotImplementedError
 
     def first_service(self, machine):

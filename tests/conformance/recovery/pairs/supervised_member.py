@@ -1,11 +1,14 @@
-"""A machine: its disks, two ports on loopback, and a service manager for its member."""
+"""A member under a service manager, with its disks and two ports on loopback.
+
+The tests of recoveries use it in the place of a machine (lib/machine.py), which takes much longer to boot.
+"""
 import itertools
 import os
 import shutil
 import subprocess
 import time
 
-from lib.cluster import free_port, tied
+from lib.cluster import adjacent_ports, tied
 
 RESTART_PAUSE = 2
 
@@ -14,15 +17,7 @@ def spawn(command, output, environment):
     return subprocess.Popen(tied(command), stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment)
 
 
-def adjacent_ports():
-    """A cluster file gives peers the port after that of clients."""
-    port = free_port()
-    while (following := free_port()) != port + 1:
-        port = following
-    return port, following
-
-
-class Machine:
+class SupervisedMember:
     def __init__(self, directory, name, scheme, environment, mounts_log=False):
         self.name = name
         self.data_dir = directory / name
