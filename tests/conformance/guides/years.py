@@ -88,7 +88,9 @@ class Writer:
         self.checked = due.intersection(stored)
 
 
-class Cluster:
+class Production:
+    """The machines of one scene, and the steps that their operator takes."""
+
     def __init__(self, center, package, scene):
         seed, self.has_names = SCENES[scene]
         self.center, self.package, self.random = center, package, random.Random(seed)
@@ -470,7 +472,7 @@ def main():
     with Scratch() as directory:
         center = Datacenter(directory, archive)
         package = center.pack(ROOT, os.path.abspath(args.bin_dir))
-        cluster = Cluster(center, package, args.scene)
+        cluster = Production(center, package, args.scene)
         try:
             if args.scene == "guides":
                 for part in (first_day_with_mistakes, tools_around, second_site, move_and_leaks):
