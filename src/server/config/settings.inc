@@ -17,20 +17,21 @@ KVD_SETTING("data-dir", kMember, kActive, std::string, data_dir, {},
 KVD_SETTING("wal-dir", kMember, kActive, std::string, wal_dir, {},
     "Path to the dedicated directory of the log; empty: within the data directory.")
 KVD_SETTING("snapshot-count", kMember, kActive, uint64_t, snapshot_count, 10'000,
-    "Applied entries after which the log may be cut.")
+    "Number of applied entries after which the oldest part of the log may be removed.")
 KVD_SETTING("heartbeat-interval", kMember, kActive, uint64_t, heartbeat_interval_ms, 100,
     "Milliseconds between two heartbeats.")
 KVD_SETTING("election-timeout", kMember, kActive, uint64_t, election_timeout_ms, 1000,
     "Milliseconds without a leader before an election. While this flag and --heartbeat-interval have their default "
-    "values, a majority replaces a silent leader earlier, after 300 to 400 ms. Any other value turns that off.")
+    "values, a majority replaces a silent leader earlier, after three to four missed heartbeats. Any other value "
+    "turns that off.")
 KVD_SETTING("initial-election-tick-advance", kMember, kActive, bool, initial_election_tick_advance, true,
     "Whether to shorten the first election timeout at the start.")
 KVD_SETTING("leader-priority", kMember, kActive, uint32_t, leader_priority, 0,
     "The leadership moves to the stable voter with the highest priority. Equal priorities do not move it.")
 KVD_SETTING("leader-priority-delay", kMember, kActive, Duration, leader_priority_delay, std::chrono::seconds(10),
-    "Time for which a member must be stable before this leader hands over to it; longer after recent transfers.")
+    "How long a member must be stable before this leader hands over to it. The wait is longer after recent handovers.")
 KVD_SETTING("move-leader-hold", kMember, kActive, Duration, move_leader_hold, std::chrono::minutes(5),
-    "Time for which priorities do not move the leadership after \"move-leader\"; 0: none.")
+    "How long priorities leave the leadership where \"move-leader\" has put it; 0: they may move it at once.")
 KVD_SETTING("listen-peer-urls", kMember, kActive, Urls, listen_peer_urls, {},
     "URLs to listen on for the traffic of peers.")
 KVD_SETTING("listen-client-urls", kMember, kActive, Urls, listen_client_urls, {},
@@ -40,7 +41,7 @@ KVD_SETTING("listen-client-http-urls", kMember, kActive, Urls, listen_client_htt
 KVD_SETTING("max-snapshots", kMember, kKept, uint64_t, max_snapshots, 5,
     "kvd keeps no snapshot files beside its database.")
 KVD_SETTING("max-wals", kMember, kActive, uint64_t, max_wals, 5,
-    "Log files to retain if no member and no archive needs more; 0: all.")
+    "Number of log files to keep, unless a member or the archive needs more; 0: keep all.")
 KVD_SETTING("memory-mlock", kMember, kKept, bool, memory_mlock, false,
     "etcd locks the memory map of its database; kvd has no such map.")
 KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_bytes, 0,
@@ -48,12 +49,13 @@ KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_byte
 KVD_SETTING("no-space-auto-disarm", kMember, kActive, bool, no_space_auto_disarm, true,
     "Whether the NOSPACE alarm ends by itself once there is space; in etcd it waits for \"alarm disarm\".")
 KVD_SETTING("no-space-compaction", kMember, kActive, bool, no_space_compaction, true,
-    "Without a retention: when space is short, compact by the last one, or else keep ten minutes if that ends the shortage.")
+    "Whether to compact old revisions when space is short and no retention is set. The last retention that the store "
+    "had applies. If it never had one, ten minutes are kept, provided that this frees enough space.")
 KVD_SETTING("self-repair", kMember, kActive, bool, self_repair, true,
     "Whether a member whose database is damaged replaces it by a copy from another voter.")
 KVD_FLAG("memory-limit", kMember, kActive, CUSTOM(SetMemoryLimit, GetMemoryLimit),
-    "Memory of the process, such as 4GiB; requests beyond it are refused. Empty: 70% of the machine's or "
-    "container's; 0: no limit.")
+    "Memory that the process may use, such as 4GiB. Requests that need more are refused. Empty: 70% of the memory of "
+    "the machine or container; 0: no limit.")
 KVD_SETTING("client-threads", kMember, kActive, uint32_t, client_threads, 0,
     "Threads that serve client connections, at most 16. 0: half of the CPUs that the cgroup's quota and the "
     "affinity mask allow.")
@@ -103,26 +105,27 @@ KVD_FLAG("initial-cluster-state", kClustering, kActive, CUSTOM(SetState, GetStat
     "\"new\" to form a cluster, \"existing\" to join one, \"auto\" to do what is needed; ignored on a "
     "restart.", "new|existing|auto")
 KVD_SETTING("initial-cluster-token", kClustering, kActive, std::string, initial_cluster_token, "etcd-cluster",
-    "Tells clusters with equal URLs apart; a part of the IDs.")
+    "Distinguishes clusters that have the same URLs. The IDs of a new cluster and its members are derived from it.")
 KVD_SETTING("advertise-client-urls", kClustering, kActive, Urls, advertise_client_urls, {},
     "This member's client URLs, as clients reach them.")
 KVD_SETTING("cluster-file", kClustering, kActive, std::string, cluster_file, {},
-    "The file of `kvutl init`. It gives this member its name, URLs and certificates. With a leading -, "
-    "a missing file is ignored.")
+    "The cluster file, which `kvutl init` writes. It gives this member its name, URLs and certificates. If the path "
+    "begins with -, a missing file is ignored.")
 KVD_SETTING("join-user", kClustering, kActive, std::string, join_user, "root",
     "The user of --join-password. It needs the role root.")
 KVD_SETTING("join-password", kClustering, kActive, std::string, join_password, {},
     "Password with which this member joins by itself, if the cluster has users and no peer certificates.")
 KVD_SETTING("strict-reconfig-check", kClustering, kActive, bool, strict_reconfig_check, true,
-    "Refuse changes of members that would lose the quorum.")
+    "Refuse a change of the members if the cluster would lose its quorum by it.")
 KVD_SETTING("pre-vote", kClustering, kKept, bool, pre_vote, true,
     "kvd always asks before an election, so that a member that returns does not disturb the leader.")
 KVD_SETTING("auto-compaction-retention", kClustering, kActive, std::string, auto_compaction_retention, "0",
-    "What automatic compaction keeps: hours or a duration, or revisions; 0: off.")
+    "How long automatic compaction keeps old revisions: a number of hours, or a duration such as 30m. In the mode "
+    "revision, it is a number of revisions. 0: off.")
 KVD_SETTING("auto-compaction-mode", kClustering, kActive, std::string, auto_compaction_mode, "periodic",
     "How auto-compaction-retention counts: periodic or revision.")
 KVD_DISCOVERY_SETTING("discovery-endpoints", kClustering, kActive, Strings, endpoints, {},
-    "Members of the etcd or kvd cluster that the first members are found through.")
+    "Members of the etcd or kvd cluster through which the initial members find each other.")
 KVD_DISCOVERY_SETTING("discovery-token", kClustering, kActive, std::string, token, {},
     "Name of the new cluster at the discovery service. Put its size in /_etcd/registry/TOKEN/_config/size.")
 KVD_DISCOVERY_SETTING("discovery-dial-timeout", kClustering, kActive, Duration,
@@ -154,7 +157,7 @@ KVD_DISCOVERY_SETTING("discovery-password", kClustering, kActive, std::string, p
     "Password at the discovery service.")
 // Discovery with the v2 protocol: "http://host:port/…/token".
 KVD_SETTING("discovery", kClustering, kActive, std::string, discovery_url, {},
-    "URL of a token at a discovery service (v2 protocol) that the first members are found through.")
+    "URL of a token at a discovery service (v2 protocol) through which the initial members find each other.")
 // HTTP proxy for discovery_url: "host:port" or a URL.
 KVD_SETTING("discovery-proxy", kClustering, kActive, std::string, discovery_proxy, {},
     "HTTP proxy towards the service of --discovery.")
@@ -233,11 +236,13 @@ KVD_SETTING("backup-to", kBackup, kActive, std::string, backup_to, {},
     "Archive for point-in-time restores: file:///DIRECTORY, which all members share, or "
     "s3://BUCKET/PREFIX?endpoint=URL&region=REGION.")
 KVD_SETTING("backup-sync-interval", kBackup, kActive, Duration, backup_sync_interval, std::chrono::seconds(10),
-    "Time between two writes to the archive. If all members are lost, at most the writes of this time are lost.")
+    "Time between two writes to the archive. If all members are lost, you lose at most the writes of one such "
+    "interval.")
 KVD_SETTING("backup-base-interval", kBackup, kActive, Duration, backup_base_interval, std::chrono::hours(24),
-    "Time between two copies of the whole database in the archive; a restore starts from one.")
+    "Time between two base backups. A base backup is a copy of the whole database in the archive, and a restore "
+    "starts from one.")
 KVD_SETTING("backup-retention", kBackup, kActive, Duration, backup_retention, std::chrono::hours(24 * 7),
-    "How far back the archive reaches, with a unit: 168h. Older files are removed; 0: all are kept.")
+    "How far back the archive reaches, with a unit, such as 168h. Older files are removed; 0: all are kept.")
 // Empty: the archive is not encrypted.
 KVD_SETTING("backup-encryption-key-file", kBackup, kActive, std::string, backup_encryption_key_file, {},
     "File with the key that the archive is encrypted with, as `openssl rand -hex 32` makes it.")
@@ -331,12 +336,12 @@ KVD_SETTING("catch-up-time", kFeatures, kActive, Duration, catch_up_time, std::c
     "How long the log on disk is kept for an absent member; 0: members catch up from memory or a snapshot, as in etcd.")
 
 KVD_SETTING("force-new-cluster", kUnsafe, kActive, bool, force_new_cluster, false,
-    "Make this member the only voter of its cluster, with its data; also if its log is lost.")
+    "Make this member the only voter of its cluster, and keep its data. This works even if its log is lost.")
 KVD_SETTING("skip-start-checks", kUnsafe, kActive, Strings, skip_start_checks, {},
     "Start checks that warn instead of refusing the start: member, cluster, bootstrapped, versions, corruption, "
     "lost-log, leader, archive.")
 KVD_SETTING("unsafe-no-fsync", kUnsafe, kActive, bool, unsafe_no_fsync, false,
     "Do not sync each write; a crash of the machine loses the last ones.")
 KVD_SETTING("v2-deprecation", kUnsafe, kActive, std::string, v2_deprecation, "write-only",
-    "write-only: do not take over or join where etcd has data of its v2 API. write-only-drop-data: go on "
-    "without these data.")
+    "What to do if etcd has data of its v2 API. write-only: refuse to convert its data directory or to join its "
+    "cluster. write-only-drop-data: go on without these data.")
