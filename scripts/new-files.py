@@ -22,24 +22,26 @@ def git(*arguments: str, index: str | None = None) -> list[str]:
     return [field for field in output.split("\0") if field]
 
 
-def follow_moves(old: set[str], *commits: str, index: str | None = None) -> set[str]:
-    """The names that files of `old` get between two commits, or between one commit and the work tree."""
-    fields = git("diff", "-z", "--name-status", "--find-renames", "-l0", "--diff-filter=R", *commits, "--", index=index)
-    return {target for source, target in zip(fields[1::3], fields[2::3], strict=True) if source in old}
+def follow_moves(old: set[str], command: str, *arguments: str, index: str | None = None) -> set[str]:
+    """`old`, and the names that its files get in the moves that `git diff` or `git log` lists."""
+    fields = git(command, "-z", "--name-status", "--find-renames", "-l0", "--diff-filter=R", *arguments, "--", index=index)
+    names = set(old)
+    for source, target in zip(fields[1::3], fields[2::3], strict=True):
+        if source in names:
+            names.add(target)
+    return names
 
 
 def new_files(base: str) -> list[str]:
     original = set(git("ls-tree", "-rz", "--name-only", base))
-    old = set(original)
     # Commit by commit, because later changes can make a moved file too different from its original.
-    for commit in "".join(git("rev-list", "--reverse", "--topo-order", "--no-merges", f"{base}..HEAD")).split():
-        old |= follow_moves(old, f"{commit}^", commit)
+    old = follow_moves(original, "log", "--format=", "--reverse", "--topo-order", "--no-merges", f"{base}..HEAD")
     # Git finds moves only among the files of an index, so a temporary one names the untracked files too.
     with tempfile.TemporaryDirectory() as directory:
         index = os.path.join(directory, "index")
         git("read-tree", "HEAD", index=index)
         git("add", "--intent-to-add", ".", index=index)
-        old |= follow_moves(old, "HEAD", index=index) | follow_moves(original, base, index=index)
+        old |= follow_moves(old, "diff", "HEAD", index=index) | follow_moves(original, "diff", base, index=index)
         present = git("ls-files", "-z", index=index)
     return [path for path in present if path not in old and os.path.isfile(path) and not os.path.islink(path)]
 
