@@ -51,7 +51,7 @@ class LeaseCounter {
     term_ = applied_term;
     term_began_ = last_term_began_ = now;
     is_promised_ = stored && stored->term == applied_term;
-    if (!is_promised_ || stored->time.epoch == 0) return Forget();
+    if (!is_promised_ || stored->time.clock_term == 0) return Forget();
     SetTime(stored->time, now);
   }
   // Before the first entry of a term is applied.
@@ -65,7 +65,7 @@ class LeaseCounter {
   // kLogClock.
   bool SetTime(const LogTime& time, base::Nanos now) {
     offset_ = now - time.now;
-    return std::exchange(time_, time).epoch == time.epoch;
+    return std::exchange(time_, time).clock_term == time.clock_term;
   }
   void Forget() {
     ++generation_;
@@ -74,7 +74,7 @@ class LeaseCounter {
 
   StoredLeaseClock stored() const { return {term_, time_}; }
   // The reading that the log's clock would have now.
-  LogTime TimeAt(base::Nanos now) const { return {time_.epoch, now - offset_}; }
+  LogTime TimeAt(base::Nanos now) const { return {time_.clock_term, now - offset_}; }
   // How long the term before this one has lasted, or the part of it since the start of this member.
   base::Nanos last_term_length() const { return term_began_ - last_term_began_; }
 

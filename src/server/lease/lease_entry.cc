@@ -12,7 +12,7 @@ namespace {
 
 constexpr int64_t kEndId = kLeaseTimeIds + 1;  // once for each item, in their order
 constexpr int64_t kPromiseId = kLeaseTimeIds + 2;
-constexpr int64_t kEpochId = kLeaseTimeIds + 3;
+constexpr int64_t kClockTermId = kLeaseTimeIds + 3;
 constexpr int64_t kNowId = kLeaseTimeIds + 4;
 constexpr int64_t kWishId = kLeaseTimeIds + 5;
 
@@ -45,8 +45,8 @@ std::string EncodeLeaseEntry(const LeaseEntry& entry) {
     if (item.end) AppendCheckpoint(out, kEndId, item.end->count());
   }
   if (entry.promises) AppendCheckpoint(out, kPromiseId, 0);
-  if (entry.time.epoch != 0) {
-    AppendCheckpoint(out, kEpochId, static_cast<int64_t>(entry.time.epoch));
+  if (entry.time.clock_term != 0) {
+    AppendCheckpoint(out, kClockTermId, static_cast<int64_t>(entry.time.clock_term));
     AppendCheckpoint(out, kNowId, entry.time.now.count());
   }
   if (entry.wish != LeaseEntry::Wish::kNothing)
@@ -71,8 +71,8 @@ std::optional<LeaseEntry> DecodeLeaseEntry(std::string_view bytes) {
       case kPromiseId:
         entry.promises = true;
         break;
-      case kEpochId:
-        entry.time.epoch = static_cast<uint64_t>(value);
+      case kClockTermId:
+        entry.time.clock_term = static_cast<uint64_t>(value);
         break;
       case kNowId:
         entry.time.now = base::Nanos(value);
@@ -98,7 +98,7 @@ size_t ItemsInLeaseEntry(uint64_t max_bytes) {
 std::string EncodeLeaseClock(const StoredLeaseClock& clock) {
   std::string out;
   base::AppendUint64Field(out, 1, clock.term);
-  base::AppendUint64Field(out, 2, clock.time.epoch);
+  base::AppendUint64Field(out, 2, clock.time.clock_term);
   base::AppendInt64Field(out, 3, clock.time.now.count());
   return out;
 }
@@ -106,8 +106,8 @@ std::string EncodeLeaseClock(const StoredLeaseClock& clock) {
 std::optional<StoredLeaseClock> DecodeLeaseClock(std::string_view bytes) {
   const auto numbers = NumbersOf<3>(bytes);
   if (!numbers) return std::nullopt;
-  const auto [term, epoch, now] = *numbers;
-  return StoredLeaseClock{term, {epoch, base::Nanos(static_cast<int64_t>(now))}};
+  const auto [term, clock_term, now] = *numbers;
+  return StoredLeaseClock{term, {clock_term, base::Nanos(static_cast<int64_t>(now))}};
 }
 
 }  // namespace kvd::server

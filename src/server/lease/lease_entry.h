@@ -19,7 +19,7 @@ namespace kvd::server {
 
 // A reading of the log's clock, which runs only while the cluster has a leader that can take renewals.
 struct LogTime {
-  uint64_t epoch = 0;  // the term in which this clock began; 0: there is no reading
+  uint64_t clock_term = 0;  // the term in which this clock began; 0: there is no reading
   base::Nanos now{0};
   friend bool operator==(const LogTime&, const LogTime&) = default;
 };

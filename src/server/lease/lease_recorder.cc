@@ -60,7 +60,7 @@ LeaseEntry LeaseRecorder::NextEntry(base::Nanos settled, base::Nanos real) {
   real_ahead_ = real - timed_at_;
   is_urgent_ = false;
   ++entries_;
-  return {.promises = true, .time = {epoch_, OnLogClock(timed_at_)}};
+  return {.promises = true, .time = {clock_term_, OnLogClock(timed_at_)}};
 }
 
 }  // namespace kvd::server

@@ -33,7 +33,7 @@ class LeaseRecorder {
 
   // `time`: the reading of the log's clock at `now`.
   LeaseRecorder(const LogTime& time, base::Nanos now)
-      : epoch_(time.epoch), offset_(now - time.now), began_(now), timed_at_(now) {}
+      : clock_term_(time.clock_term), offset_(now - time.now), began_(now), timed_at_(now) {}
 
   // How old the log's knowledge of an open lease may get. A lease gains that much if all members crash.
   static base::Nanos IntervalOf(int64_t ttl_s);
@@ -62,7 +62,7 @@ class LeaseRecorder {
   base::Nanos OnLogClock(base::Nanos time) const { return time - offset_; }
 
  private:
-  const uint64_t epoch_;
+  const uint64_t clock_term_;
   const base::Nanos offset_;
   const base::Nanos began_;
   std::map<int32_t, size_t> intervals_;  // the number of open leases with each

@@ -401,7 +401,7 @@ void Lessor::Impl::Scan(uint64_t for_run) {
       }
     } else if (const Nanos missed = Real() - now; missed - missed_at_reading > kMostMissedTime) {
       missed_at_reading = missed;
-      has_missed_time = counter.stored().time.epoch != 0;
+      has_missed_time = counter.stored().time.clock_term != 0;
     }
   }
   Arm(for_run);
@@ -636,7 +636,7 @@ Lessor::Changes Lessor::Apply(const LeaseEntry& entry) {
   Changes changes;
   base::MutexLock lock(impl_->mu);
   LeaseCounter& counter = impl_->counter;
-  if (entry.time.epoch != 0) {
+  if (entry.time.clock_term != 0) {
     const Nanos now = impl_->Now();
     impl_->missed_at_reading = impl_->Real() - now;
     // The ends on another clock leave the store too, so that no later start takes them for valid.
@@ -651,7 +651,7 @@ Lessor::Changes Lessor::Apply(const LeaseEntry& entry) {
     Impl::Lease* const lease = impl_->Find(item.id);
     if (lease == nullptr) continue;
     lease->remaining_ttl_s = item.remaining_ttl_s;
-    if (item.end && entry.time.epoch != 0) {
+    if (item.end && entry.time.clock_term != 0) {
       lease->count = counter.OfLoggedEnd(*item.end);
       // The end is that of an earlier lease with this ID. The right one is in the queue.
       if (impl_->primary() && lease->record.listed_in == 0) {
@@ -718,7 +718,7 @@ void Lessor::Recover(const LeaseRecord& record) {
 void Lessor::RecoverClock(const std::optional<StoredLeaseClock>& stored, uint64_t applied_term) {
   base::MutexLock lock(impl_->mu);
   impl_->counter.Recover(stored, applied_term, impl_->Now());
-  impl_->lacks_ends = impl_->counter.stored().time.epoch == 0;
+  impl_->lacks_ends = impl_->counter.stored().time.clock_term == 0;
 }
 
 void Lessor::AskForTime() {
@@ -762,7 +762,7 @@ void Lessor::Promote(uint64_t term, Nanos extend) {
     impl_->UpdateClock();
     const Nanos now = impl_->Now();
     const LogTime time = impl_->counter.TimeAt(now);
-    impl_->recorder.emplace(time.epoch != 0 ? time : LogTime{.epoch = term}, now);
+    impl_->recorder.emplace(time.clock_term != 0 ? time : LogTime{.clock_term = term}, now);
     impl_->checkpoints_at = now;
     const Nanos wall = impl_->executor.clock().Wall();
     const Ends resumed = std::exchange(impl_->resumed, {});
