@@ -18,6 +18,8 @@ add_library(kvctl_lib STATIC
   commands/lasting_command.cc
   commands/lease_commands.cc
   commands/limit_commands.cc
+  commands/limit_flags.cc
+  commands/limit_store.cc
   commands/line_parser.cc
   commands/lock_commands.cc
   commands/mirror_command.cc

@@ -36,7 +36,7 @@ def run_away(host, size, turns):
 def names(host, metrics_url):
     # The store is 80 % full, which needs attention.
     said = host.follow("kvctl status", **{"kvctl status": "kvctl status || test $? = 1"})
-    assert 'A limit refuses writes: the prefix "/tenant-a/" may take 1.0 MB' in said and '"/tenant-b/"' not in said, said
+    assert 'A limit refuses writes: the prefix "/tenant-a/" may take 1 MiB' in said and '"/tenant-b/"' not in said, said
     fill = {limit["prefix"]: limit["fill"] for limit in json.loads(host.run("kvctl limit list -w json"))["limits"]}
     assert fill["/tenant-a/"] > 0.95 and fill["/tenant-b/"] < 0.8, fill
     assert any('"msg":"a limit refuses writes","prefix":"/tenant-a/"' in member.log() for member in host.members)
@@ -125,7 +125,7 @@ def main():
             for tenant in ("tenant-a", "tenant-b"):
                 host.add(tenant, "1MiB")
             writes, refusal = run_away(host, MIB // 4, 300)
-            assert 'the prefix "/tenant-a/" may take 1.0 MB' in refusal and writes > 150, (writes, refusal)
+            assert 'the prefix "/tenant-a/" may take 1 MiB' in refusal and writes > 150, (writes, refusal)
             names(host, metrics_url)
             watches(host)
             recover(host)

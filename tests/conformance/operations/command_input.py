@@ -55,7 +55,7 @@ def unreadable_limit(ctl):
                   "user grant-role ann r", "auth enable"):
         run(*ctl, *words.split())
     words = [*ctl, "--user=ann:word", "limit", "set", "t/", "--max-bytes=1"]
-    assert "must give both" in run(*words, code=1).stderr
+    assert "must give all of --max-bytes, --writes-per-second" in run(*words, code=1).stderr
     run(*words, "--writes-per-second=0")
 
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
-#include "base/human_bytes.h"
+#include "base/binary_size.h"
 #include "base/key_interval.h"
 #include "base/log.h"
 #include "kvdpb/usage.pb.h"
@@ -17,10 +17,6 @@ namespace {
 // For so long a refusal is reported, and no further one is logged.
 constexpr base::Nanos kRecent = std::chrono::minutes(1);
 constexpr double kNearFill = 0.8;
-
-std::string SizeText(int64_t bytes) {
-  return base::HumanBytes(static_cast<uint64_t>(std::max<int64_t>(bytes, 0)));
-}
 
 }  // namespace
 
@@ -97,12 +93,12 @@ std::string LimitAccount::Subject() const {
 }
 
 LimitAccount::Refusal LimitAccount::Describe(const PrefixSpace& space, bool by_history) const {
-  std::string use = base::StrCat(", and has ", SizeText(space.live), " of keys");
+  std::string use = base::StrCat(", and has ", base::RoundedBinarySize(space.live), " of keys");
   if (by_history) {
-    base::StrAppend(&use, " and ", SizeText(space.history),
+    base::StrAppend(&use, " and ", base::RoundedBinarySize(space.history),
                     " of history, which counts until a compaction while the store is short of space");
   }
-  return {Error::kPrefixFull, base::StrCat(Subject(), " may take ", SizeText(limit_.max_bytes)),
+  return {Error::kPrefixFull, base::StrCat(Subject(), " may take ", base::ExactBinarySize(limit_.max_bytes)),
           std::move(use)};
 }
 

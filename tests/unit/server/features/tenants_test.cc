@@ -80,8 +80,8 @@ TEST_F(TenantsTest, Rewrites_EndWhenSpaceIsShort_AndOnlyForTheirPrefix) {
   for (int i = 0; i < 16; ++i) ASSERT_EQ(Write("/b/state", ObjectOf(kLarge)), "") << "history is free";
   EXPECT_THAT(
       RewriteUntilRefused("/a/state", kLarge),
-      testing::ContainsRegex("as they may .kvctl limit list.: the prefix \"/a/\" may take 1.0 MB, and has "
-                             "131 kB of keys and 2. MB of history"));
+      testing::ContainsRegex("as they may .kvctl limit list.: the prefix \"/a/\" may take 1000000 B, and has "
+                             "128 KiB of keys and 2. MiB of history"));
   EXPECT_NEAR(Used(), 0.82, 0.02);
   EXPECT_EQ(Write("/b/state", ObjectOf(kLarge)), "") << "it exceeds its limit too, but by little";
   EXPECT_EQ(Write("/b/new", ObjectOf(kLarge)), "");
@@ -112,7 +112,7 @@ TEST_F(TenantsTest, DeletedKeys_Count) {
     error = Write(base::StrCat("/a/", i), ObjectOf(kLarge));
     Delete(base::StrCat("/a/", i));
   }
-  EXPECT_THAT(error, HasSubstr("has 0 B of keys and 27 MB of history"));
+  EXPECT_THAT(error, testing::ContainsRegex("has 0 B of keys and 2[56] MiB of history"));
 }
 
 TEST_F(TenantsTest, PutsThatKeepTheValue_Count) {
@@ -201,7 +201,7 @@ TEST_F(TenantsTest, AWriteThatALimitRefuses_RaisesNoAlarm) {
   for (int i = 0; i < 500 && Used() < 0.97; ++i) ASSERT_EQ(Write("without a limit", ObjectOf(kLarge)), "");
   Pause(std::chrono::seconds(1));
   EXPECT_THAT(Write("/a/huge", ObjectOf(1'400'000)),
-              HasSubstr("the prefix \"/a/\" may take 1.0 MB, and has 0 B of keys"));
+              HasSubstr("the prefix \"/a/\" may take 1000000 B, and has 0 B of keys"));
   Pause(std::chrono::seconds(2));
   EXPECT_FALSE(cluster_.node(0).space().has_no_space());
 }
