@@ -349,7 +349,8 @@ const net::GrpcMethod& EntryOf(const net::MethodTable& methods, const char* name
 
 Status WithAdviceOnSpace(Status status) {
   if (status.code() != Code::kResourceExhausted || ErrorOf(status) != Error::kNoSpace) return status;
-  return {status.code(), status.message() + "; deleted keys take disk space until the history is compacted",
+  return {status.code(),
+          status.message() + "; deleted keys take disk space until their old revisions are compacted",
           status.outcome_unknown()};
 }
 

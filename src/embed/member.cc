@@ -270,7 +270,7 @@ class MemberImpl final : public Member {
       if (!shared_->BeginServing()) {
         transport_->SetObstacle(
             {Code::kUnavailable,
-             "this process cannot take over, because another one has an option that it lacks"});
+             "this process cannot become the server, because another one has an option that it lacks"});
         return false;
       }
       turn_ = *std::move(turn);

@@ -78,8 +78,8 @@ int64_t SharedHistory::OldestWanted(const server::PlannedCompaction& plan) {
   }
   if (plan.revision > 0 && revisions == kAllHistory && !std::exchange(has_warned_, true))
     KVD_LOG(kWarn,
-            "while a process without the option `history` has the shared store open, all history is kept "
-            "until space runs short");
+            "while a process without the option `history` has the shared store open, all old revisions are "
+            "kept until space runs short");
   return oldest;
 }
 

@@ -158,7 +158,9 @@ Status SharedOptions::AnnounceTuning() {
     if (!WouldConflict(*options_file_, F_RDLCK, {byte})) continue;
     missed_tuning_ = true;
     if (IsHistory(name)) {
-      KVD_LOG(kWarn, "the process that serves the shared store has another history; the longest one applies",
+      KVD_LOG(kWarn,
+              "the process that serves the shared store has another retention in its option `history`; the "
+              "longest one applies",
               {"option", name});
       continue;
     }

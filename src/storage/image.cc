@@ -341,7 +341,7 @@ absl::Status StoreBuilder::CheckHistory() const {
     records.Use(it->value(), [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
   }
   if (crc == impl_->history_crc) return absl::OkStatus();
-  return absl::DataLossError("the new database does not hold the history that was written to it");
+  return absl::DataLossError("the new database does not hold the key history that was written to it");
 }
 
 }  // namespace kvd::storage

@@ -124,11 +124,11 @@ void ListProblemsOfData(const OwnFacts& facts, std::vector<Condition::Problem>& 
         {"dataDiffer", "has other data than the majority",
          base::StrCat("`kvctl member diff` shows the keys. If the majority is right: ", command(), ".")});
   } else if (facts.is_in_doubt || facts.is_disputed) {
-    problems.push_back(
-        {facts.is_disputed ? "dataDisputed" : "dataInDoubt",
-         facts.is_disputed ? "has other data than another member, and no majority agrees"
-                           : "differed from another member at the last comparison",
-         "`kvctl member diff` shows the keys. Then: `kvctl member repair WRONG --from=RIGHT`."});
+    problems.push_back({facts.is_disputed ? "dataDisputed" : "dataInDoubt",
+                        facts.is_disputed ? "has other data than another member, and no majority agrees"
+                                          : "differed from another member at the last comparison",
+                        "`kvctl member diff` shows the keys. Decide which member is right, and then run "
+                        "`kvctl member repair WRONG --from=RIGHT`."});
   }
 }
 
@@ -162,8 +162,8 @@ void ListProblemsOfSpace(const OwnFacts& facts, std::vector<Condition::Problem>&
   if (has_limit && percent >= kQuotaWarningPercent && !facts.has_space_alarm) {
     problems.push_back({"quotaNearlyFull", base::StrCat("has a database that is ", percent, " % full"),
                         facts.quota == 0   ? add_space
-                        : facts.has_leader ? "Raise --quota-backend-bytes, or delete keys and compact the "
-                                             "history, before writes are refused."
+                        : facts.has_leader ? "Raise --quota-backend-bytes, or delete keys and run `kvctl "
+                                             "compaction REVISION`, before writes are refused."
                                            : "Raise --quota-backend-bytes."});
   }
   // The warning comes when the disk has space for as much as the reserve, or for a quarter more data.

@@ -86,7 +86,7 @@ class Judgement {
     if (names.size() <= 1) {
       if (facts_.refuser == 0) return;
       return Add("historiesDiffer", facts_.refuser, State::kNeedsAttention,
-                 "A member is refused, because it has another history or has lost its log.",
+                 "A member is refused, because it has another history (cluster epoch) or has lost its log.",
                  "See \"Members of another epoch\" in docs/troubleshooting.md.");
     }
     std::vector<std::string> groups;
@@ -95,7 +95,7 @@ class Judgement {
       groups.push_back(absl::StrCat(base::HexId(epoch), " (", absl::StrJoin(members, ", "), ")"));
     }
     Add("historiesDiffer", kWholeCluster, State::kDown,
-        absl::StrCat("The members are of different histories, and have different data: ",
+        absl::StrCat("The members are of different histories (cluster epochs), and have different data: ",
                      absl::StrJoin(groups, ", "), "."),
         absl::StrCat(
             "Only some of them were restored, have failed over, or were started with --force-new-cluster. "
@@ -158,10 +158,9 @@ class Judgement {
       } else if (alarm.alarm() == etcdserverpb::NOSPACE) {
         Add("alarmNoSpace", alarm.memberid(), State::kDown,
             absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
-            WithQuorum("Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl "
-                       "compaction "
-                       "REVISION`. If the alarm stays after that, as for a member that is down: `kvctl alarm "
-                       "disarm`."));
+            WithQuorum("Restart the members with a larger --quota-backend-bytes, or delete keys and run "
+                       "`kvctl compaction REVISION`. If the alarm stays after that, for example because its "
+                       "member is down, run `kvctl alarm disarm`."));
       }
     }
   }
@@ -371,7 +370,7 @@ class Judgement {
     if (voters_ < had) {
       const std::string rejoin = absl::StrCat(
           "Not all copies of the data are back since the last recovery. On the other machines, set the old "
-          "data aside, and start the members: see \"A disk is lost\" in docs/recovery.md. ",
+          "data aside by renaming them, and start the members: see \"A disk is lost\" in docs/recovery.md. ",
           !HasFile() ? "If the cluster is smaller on purpose, take the others out of --initial-cluster, and "
                        "restart its members with --initial-cluster-state=auto."
           : voters_ < 3 ? "For new machines, see \"More or fewer machines\" in docs/production.md."
@@ -413,8 +412,8 @@ class Judgement {
           absl::StrFormat("The database of %s is %.0f %% full (%s of %s).", NameOf(member), 100 * used,
                           base::HumanBytes(static_cast<uint64_t>(member.status->dbsize())),
                           base::HumanBytes(static_cast<uint64_t>(member.status->dbsizequota()))),
-          WithQuorum("Raise --quota-backend-bytes, or delete keys and compact the history, before writes are "
-                     "refused.",
+          WithQuorum("Raise --quota-backend-bytes, or delete keys and run `kvctl compaction REVISION`, "
+                     "before writes are refused.",
                      "Raise --quota-backend-bytes."));
     }
   }

@@ -134,7 +134,8 @@ void Archiver::MakeMissingBase() {
   writing_->pumped_at = Now();  // WriteMeanwhile cancels the base after one mark_interval
   const absl::Status made = MakeBase();
   if (made.ok()) return;
-  KVD_LOG(kWarn, "the archive cannot restore the newest state; run the member until it has written a base",
+  KVD_LOG(kWarn,
+          "the archive cannot restore the newest state; run the member until it has written a base backup",
           {"archive", target_.url()}, {"error", made});
 }
 
@@ -278,7 +279,7 @@ void Archiver::CheckNow() {
     newest_seen_ = Now();
   restorable_until_ns_.store(problem.ok() ? (Now() + Patience()).count() : 0, std::memory_order_relaxed);
   if (was_whole_ && !problem.ok()) {
-    KVD_LOG(kWarn, "the newest state cannot be restored from the archive until it has a new base",
+    KVD_LOG(kWarn, "the newest state cannot be restored from the archive until it has a new base backup",
             {"archive", target_.url()}, {"error", problem});
     CountBreak();
   }
@@ -298,7 +299,7 @@ absl::Status Archiver::CheckKey() {
   if (*found == Encryption::kOtherKey) {
     refusal =
         "the archive is encrypted with a key that this member does not have: name that key in "
-        "--backup-encryption-key-file. For another key, or none, give all members a new --backup-to";
+        "--backup-encryption-key-file. To use another key, or none, give all members a new --backup-to";
   } else if (*found == Encryption::kNone || (*found == Encryption::kUndecided && !has_key)) {
     // This member would decide whether the archive is encrypted from now on.
     if (others.incomplete) return absl::CancelledError("the settings of a voter are not known yet");
@@ -419,7 +420,7 @@ absl::Status Archiver::WriteWhileWhole() {
   role_.AssertHeld();
   if (absl::Status go_on = WriteMeanwhile(); !go_on.ok()) return go_on;
   const bool broken = writing_->has_gap || (found_ && !found_->own->problem.ok());
-  return broken ? absl::CancelledError("the archive needs a new base") : absl::OkStatus();
+  return broken ? absl::CancelledError("the archive needs a new base backup") : absl::OkStatus();
 }
 
 void Archiver::Maintain() {
@@ -427,7 +428,7 @@ void Archiver::Maintain() {
   Writing& writing = *writing_;
   writing.pumped_at = Now();
   if (writing.has_gap || IsSuperseded()) {
-    KVD_LOG(kWarn, "the timeline of the archive has ended; a new timeline with a new base will follow",
+    KVD_LOG(kWarn, "the timeline of the archive has ended; a new timeline with a new base backup will follow",
             {"archive", target_.url()},
             {"reason", writing.has_gap ? "the archive lacks entries that the log no longer has"
                                        : "a later timeline exists, and nobody writes it"});
@@ -577,7 +578,7 @@ absl::Status Archiver::MakeBase() {
   written_bytes_.fetch_add(image->bytes, std::memory_order_relaxed);
   CheckAllNames();
   AskHash();
-  KVD_LOG(kInfo, "the archive has a new base", {"archive", target_.url()}, {"timeline", directory},
+  KVD_LOG(kInfo, "the archive has a new base backup", {"archive", target_.url()}, {"timeline", directory},
           {"revision", image->position.revision}, {"bytes", image->bytes},
           {"took-ms", Milliseconds(base_took_)});
   return absl::OkStatus();

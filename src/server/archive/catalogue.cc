@@ -187,7 +187,8 @@ std::vector<Range> RestorableRanges(const Timeline& timeline) {
 
 absl::Status CheckReachesEnd(const Timeline& timeline, const std::vector<Range>& ranges) {
   if (ranges.empty()) {
-    return absl::NotFoundError(base::StrCat("the timeline ", timeline.directory(), " has no complete base"));
+    return absl::NotFoundError(
+        base::StrCat("the timeline ", timeline.directory(), " has no complete base backup"));
   }
   if (ranges.back().last.index >= timeline.last_known()) return absl::OkStatus();
   return absl::DataLossError(base::StrCat("the archive lacks the segment with the log entry ",

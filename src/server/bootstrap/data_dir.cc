@@ -43,7 +43,8 @@ absl::Status CheckEntries(const Config& config, base::FileSystem& fs) {
   for (const std::string& name : *names) {
     if (name == "proxy") {
       return absl::FailedPreconditionError(base::StrCat(
-          "the data directory ", config.data_dir, " is that of a v2 proxy, which is not there any more"));
+          "the data directory ", config.data_dir,
+          " is that of a v2 proxy, which kvd does not have. Name another directory in --data-dir"));
     }
     // "fixtures" holds the certificates that --auto-tls has made, and "shared" the socket of a shared store.
     const bool known = name == "member" || name == "fixtures" || name == "shared" || name == ".touch" ||
@@ -93,7 +94,7 @@ absl::Status DataDir::RenameOldData(const std::vector<Member>& members) {
     KVD_LOG(kWarn, "cannot save the peer URLs of the remaining members", {"error", saved});
   }
   if (absl::Status moved = RenameRemoved(fs_, config_.data_dir, config_.wal_dir); !moved.ok()) return moved;
-  KVD_LOG(kInfo, "the data of the removed member are set aside; the next start joins the cluster again",
+  KVD_LOG(kInfo, "the data of the removed member are renamed; the next start joins the cluster again",
           {"directory", base::JoinPath(config_.data_dir, file_name::kRemovedMember)});
   return absl::OkStatus();
 }

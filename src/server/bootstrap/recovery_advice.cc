@@ -81,7 +81,7 @@ std::string HowToRecover(const Config& config, const std::vector<Member>& member
                     RecoverCommand(config, members, local_id),
                     JoinsWithoutKvctl(config)
                         ? "`; its next start joins them"
-                        : "`, which moves the data directory aside and shows how to start it again");
+                        : "`, which renames the old data and shows how to start the member again");
   }
   base::StrAppend(&text, alone ? "; " : "; if no other member has the data: ");
   if (can_salvage) {

@@ -287,8 +287,10 @@ void Advise(const Config& config, std::vector<Notice>& warnings) {
          {}});
   }
   if (config.v2_deprecation != Config().v2_deprecation && !config.MayDropV2Data()) {
-    warnings.push_back({"--v2-deprecation is ignored: the v2 API is not served, and its data stop a takeover",
-                        {{"value", config.v2_deprecation}}});
+    warnings.push_back(
+        {"--v2-deprecation is ignored: the v2 API is not served, and kvd refuses to convert a data directory "
+         "that has its data",
+         {{"value", config.v2_deprecation}}});
   }
   if (config.max_txn_ops == 0) warnings.push_back({"--max-txn-ops is 0: all transactions are refused", {}});
   if (config.enable_log_rotation &&

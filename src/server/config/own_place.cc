@@ -68,7 +68,7 @@ absl::StatusOr<Place> FurtherPlace(const ClusterFile::Members& stored, const Clu
   }
   return absl::InvalidArgumentError(base::StrCat(
       "this machine has no route to a member of the cluster file", resolved.ok() ? "" : ": ",
-      resolved.message(), "; `kvutl cluster-file` on a member prints a file with the addresses of today"));
+      resolved.message(), "; `kvutl cluster-file` on a member prints a file with the current addresses"));
 }
 
 }  // namespace
@@ -122,8 +122,9 @@ absl::StatusOr<Place> FindOwnPlace(const ClusterFile::Members& stored, const Clu
   absl::StatusOr<Place> in_file = FindLocalEntry(listed);
   if (in_file.ok() || absl::IsInvalidArgument(in_file.status())) return in_file;
   if (absl::IsUnavailable(in_data.status()))
-    return absl::InvalidArgumentError(base::StrCat(
-        "cannot tell which member this machine is: ", in_data.status().message(), "; --name decides it"));
+    return absl::InvalidArgumentError(
+        base::StrCat("cannot tell which member this machine is: ", in_data.status().message(),
+                     "; choose the member with --name"));
   // An unknown name in the file is usually that of a lost machine. bootstrap/cluster_wait.cc checks this guess.
   return FurtherPlace(stored, listed, name);
 }

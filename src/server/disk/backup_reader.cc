@@ -24,7 +24,8 @@ absl::StatusOr<std::string> BackupReader::Read(size_t max_bytes) {
 absl::Status BackupReader::CheckDuration(bool no_space) const {
   if (!no_space || clock_.Monotonic() - begun_ < std::chrono::minutes(10)) return absl::OkStatus();
   return absl::ResourceExhaustedError(
-      "there is no space left, and this slow snapshot keeps compacted records on the disk: make room first");
+      "there is no space left, and this slow snapshot keeps compacted records on the disk: free some disk "
+      "space, and save the backup again");
 }
 
 }  // namespace kvd::server

@@ -233,7 +233,7 @@ absl::Status CheckVersion(const DatabaseHead& head, const std::string& path) {
   if (head.newest.Cluster() <= ours) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat("etcd's database ", path, " is that of etcd ",
                                                     head.newest.ToString(),
-                                                    ", and this kvd takes over data of etcd ", "3.4 to ",
+                                                    ", and this kvd converts only data of etcd ", "3.4 to ",
                                                     ours.major, ".", ours.minor, ": start a newer kvd"));
 }
 

@@ -52,7 +52,7 @@ const wal::SnapshotMarker* NewestUpTo(uint64_t index, const std::vector<wal::Sna
 
 absl::Status NoTakeover(const DiskOptions& options, const absl::Status& why) {
   return base::Prefixed(
-      base::StrCat("the data of etcd in ", options.member_dir, " cannot be taken over, and are unchanged: "),
+      base::StrCat("the data of etcd in ", options.member_dir, " cannot be converted, and are unchanged: "),
       why);
 }
 
@@ -160,12 +160,13 @@ absl::Status Inspection::CheckLogOfRestore() const {
     return absl::OkStatus();
   return absl::FailedPreconditionError(
       base::StrCat("the data in ", options.member_dir, " were restored, but --wal-dir ", options.wal_dir,
-                   " does not have the log of that restore. Move any files there aside, and put in those of ",
-                   is_within ? *unused : "the --wal-dir of the restore",
+                   " does not have the log of that restore. Move any files out of that directory. Then move "
+                   "the restored log into it, which is in ",
+                   is_within ? *unused : "the directory that the restore had as --wal-dir",
                    version.is_restored ? ""
                                        : base::StrCat(". If the member has already run on a copy of those "
                                                       "files, keep --wal-dir as it is, and move ",
-                                                      *unused, " aside instead")));
+                                                      *unused, " out of the data directory instead")));
 }
 
 absl::Status Inspection::FindDatabase() {
@@ -192,7 +193,8 @@ absl::Status Inspection::FindDatabase() {
         parts_.fs.Exists(base::JoinPath(before, file_name::kEtcdDatabase)).value_or(false)) {
       return absl::FailedPreconditionError(base::StrCat(
           "there are two databases: kvd's in ", options.backend_dir, ", and etcd's ", etcd_database_,
-          ", which has appeared after the takeover. If etcd was started here by mistake, move away ",
+          ", which has appeared after kvd converted the data. If etcd was started here by mistake, move "
+          "away ",
           etcd_database_,
           ": kvd's database and the log have all writes. If that file is a backup that you want to restore, "
           "move it away too, and give it to `kvutl snapshot restore`"));

@@ -430,7 +430,7 @@ absl::Status MemberDisk::CheckLogNotLost() {
 
 absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<DataVersion>& found) {
   if (storage::DamageProbe::Found())
-    return absl::DataLossError("the history cannot be read from the database");
+    return absl::DataLossError("the cluster epoch cannot be read from the database");
   version_.kvd = options_.program_version;
   version_.member_id = state.member_id;
   version_.cluster_id = state.cluster_id;

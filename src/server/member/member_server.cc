@@ -146,9 +146,10 @@ void MemberServer::Impl::AwaitVoters() {
 void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
   sink.Gauge("kvd_cluster_max_learners", "The value of --max-learners.",
              static_cast<double>(config.max_learners));
-  sink.Gauge("kvd_cluster_rival_side",
-             "1 while another history of this cluster takes writes too; `kvctl status` names it.",
-             node->failover().Rival().empty() ? 0 : 1);
+  sink.Gauge(
+      "kvd_cluster_rival_side",
+      "1 during a split brain: another epoch of this cluster takes writes too. `kvctl status` names it.",
+      node->failover().Rival().empty() ? 0 : 1);
   if (const std::optional<size_t> awaited = awaited_voters.count()) {
     sink.Gauge(
         "kvd_cluster_awaited_voters",
@@ -158,7 +159,7 @@ void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
   }
   if (config.HasClusterFile()) {
     sink.Gauge("kvd_cluster_file_members",
-               "The members in this member's cluster file, or its founders if they are more.",
+               "The members in this member's cluster file, or the initial members if they are more.",
                static_cast<double>(MembersInFile(config)));
   }
 }
@@ -474,8 +475,8 @@ std::string MemberServer::Obstacle() const {
     absl::StrAppend(&text, "; ", absl::StrJoin(other.peer_urls, ","), " is not connected");
   }
   return text +
-         ". Start the other members. If a majority is lost for good, stop this member, and let it take over "
-         "with Member::FailOver (kvd_fail_over in C, kvd.failover in Python)";
+         ". Start the other members. If a majority is lost for good, stop this member, and make it the only "
+         "voter with Member::FailOver (kvd_fail_over in C, kvd.failover in Python)";
 }
 
 std::string MemberServer::CauseOfDelay() const {
@@ -524,7 +525,7 @@ bool MemberServer::Stop() {
   if (!may_rejoin || absl::IsFailedPrecondition(files->CheckHeld())) return true;
   if (absl::Status moved = RenameDataToRejoin(config, base::PosixFileSystem(), was_removed, members);
       !moved.ok()) {
-    KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});
+    KVD_LOG(kError, "cannot rename the data of the removed member", {"error", moved});
   }
   return true;
 }

@@ -111,7 +111,8 @@ void MemoryWatch::WatchOthers(uint64_t bytes) {
     ticks_without_room_ = 0;
   } else if (++ticks_without_room_ == kTicksUntilWarning) {
     KVD_LOG(kWarn,
-            "the memory limit is too low for the stored keys: raise --memory-limit, or delete and compact",
+            "the memory limit is too low for the stored keys: raise --memory-limit, or delete keys and run "
+            "`kvctl compaction REVISION`",
             {"memory-limit", shares_.limit}, {"taken-without-requests-bytes", bytes});
   }
 }

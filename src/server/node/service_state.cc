@@ -259,11 +259,10 @@ void ServiceState::CheckQuorum() {
     without_quorum_ = true;
     KVD_LOG(kWarn,
             unapplied_auth_
-                ? "this member finds no quorum, and its log has a change of authentication, "
-                  "users or roles that is not "
-                  "known to be committed; it refuses logins, its status and backups. Start the "
-                  "other members. If a majority is lost for good, stop the survivors. On the one with the "
-                  "newest log in `kvutl check`, use --force-new-cluster or the offline `kvutl`"
+                ? "this member finds no quorum, and its log has a change of authentication, users or roles "
+                  "that is not known to be committed; it refuses logins, its status and backups. Start the "
+                  "other members. If a majority is lost for good, stop the survivors. Find the one with the "
+                  "newest log with `kvutl check`. On that one, use --force-new-cluster or the offline `kvutl`"
                 : "this member finds no quorum; it serves its status and backups only. A backup "
                   "lacks the entries of "
                   "the log that are not known to be committed",

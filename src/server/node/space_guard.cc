@@ -218,7 +218,9 @@ void SpaceGuard::CheckDisk(const storage::EngineSizes& sizes) {
       KVD_LOG(kError, "the disk has too few inodes: writes are refused; delete files of other programs",
               {"free-inodes", free_inodes()}, {"needed-inodes", kInodeReserve});
     } else {
-      KVD_LOG(kError, "the disk is nearly full: writes are refused; delete and compact, or add disk space",
+      KVD_LOG(kError,
+              "the disk is nearly full: writes are refused; add disk space, or delete keys and run `kvctl "
+              "compaction REVISION`",
               {"free-bytes", *free}, {"needed-bytes", disk_.ReserveBytes() + sizes.memory_bytes});
     }
     // Flushes while there is room: deletes need memory later, and another program may use up the rest.

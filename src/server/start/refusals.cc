@@ -50,7 +50,7 @@ absl::Status EnforceBar(const Config& config, const StartFacts& facts,
     case StartBar::kUnreadableRecord:
       return RefuseStart(
           facts.failover_damage.message(),
-          ". If this member took over in the last failover, rename that file. If another did, join it: `",
+          ". If the last failover chose this member, rename that file. If it chose another, join that one: `",
           RecoverCommand(config, {}, 0), "`");
     case StartBar::kShutDown:
       return RefuseStart(

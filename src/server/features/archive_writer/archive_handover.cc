@@ -82,8 +82,8 @@ void ArchiveHandover::ListProblems(const Problems::Add& add) const {
               "a new target.");
   } else if (LeaderNeglectsArchive()) {
     add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
-        "A voter with --backup-to takes over once it reaches all voters. `kvctl move-leader` does not wait "
-        "for that.");
+        "A voter with --backup-to becomes the leader once it reaches all voters. To move the leadership at "
+        "once, run `kvctl move-leader`.");
   } else if (HasOnlyTarget()) {
     add("archiveStopped", "has --backup-to, but no voter has, so nobody writes the backup archive",
         "Give all members the same --backup-to.");

@@ -88,7 +88,7 @@ absl::StatusOr<Moves> OldData::Prepare() {
     moves.emplace_back(base::JoinPath(wal_dir_, name), base::JoinPath(UnfinishedIn(wal_dir_), name));
   for (const auto& [from, to] : moves) {
     if (fs_.Exists(to).value_or(true))
-      return absl::AlreadyExistsError(base::StrCat("cannot set ", from, " aside: ", to, " exists"));
+      return absl::AlreadyExistsError(base::StrCat("cannot rename ", from, ", because ", to, " exists"));
     if (absl::Status made = CreateLike(fs_, to.substr(0, to.rfind('/')), from); !made.ok()) return made;
   }
   return moves;

@@ -158,8 +158,8 @@ absl::Status EpochKeeper::Refuse(uint64_t peer, Kinship kinship, const Greeting&
     if (std::exchange(refused_[peer], {kinship, Now()}).kinship != kinship &&
         kinship != Kinship::kPeerLogLost) {
       KVD_LOG(kError,
-              "refusing a member of another history; `kvctl status` shows both sides and the next step. The "
-              "minority may have the only copy of the data",
+              "refusing a member of another history (cluster epoch); `kvctl status` shows both sides and the "
+              "next step. The minority may have the only copy of the data",
               {"reason", ReasonOf(kinship)}, {"remote-peer-id", base::HexId(peer)},
               {"local-history", base::HexId(state_.id)}, {"remote-history", base::HexId(theirs.id)});
     }
@@ -228,13 +228,13 @@ bool EpochKeeper::Save(const EpochState& wanted) {
   if (const absl::Status saved = events_.save(wanted); !saved.ok()) {
     if (Now() >= next_complaint_) {
       next_complaint_ = Now() + kComplaintInterval;
-      KVD_LOG(kError, "cannot store the history of this member; trying again", {"error", saved});
+      KVD_LOG(kError, "cannot store the cluster epoch of this member; trying again", {"error", saved});
     }
     return false;
   }
   base::MutexLock lock(mutex_);
   if (saved_.id != wanted.id)
-    KVD_LOG(kInfo, "this member knows its history", {"history", base::HexId(wanted.id)});
+    KVD_LOG(kInfo, "this member knows its cluster epoch", {"history", base::HexId(wanted.id)});
   saved_ = wanted;
   return true;
 }
@@ -265,8 +265,8 @@ bool EpochKeeper::InitialMemberHasItsEpoch(const EpochState& now) {
   if (in_lease != 0) {
     Adopt(in_lease);
     if (id() == in_lease) return true;
-    Fail(base::StrCat("the log of this member is that of history ", base::HexId(in_lease),
-                      ", but other members have history ", base::HexId(id())));
+    Fail(base::StrCat("the log of this member is that of the cluster epoch ", base::HexId(in_lease),
+                      ", but other members have the epoch ", base::HexId(id())));
     return false;
   }
   // A backup can have an alarm. Unless that is about to end, the epoch gets its ID only once it has.
@@ -279,7 +279,7 @@ bool EpochKeeper::InitialMemberHasItsEpoch(const EpochState& now) {
   } else if (Now() >= next_complaint_) {
     next_complaint_ = Now() + kComplaintInterval;
     KVD_LOG(kError,
-            "waiting for a member that has the log of this history; start it. If none has it, stop all "
+            "waiting for a member that has the log of this cluster epoch; start it. If none has it, stop all "
             "members, and restore a backup with `kvutl recover` on one machine",
             {"history", base::HexId(now.id)});
   }
@@ -387,8 +387,9 @@ void EpochKeeper::StopIfInMinority() {
   }
   const bool outvoted = state().blank ? 2 * against >= voters : 2 * against > voters;
   if (against == 0 || !outvoted || parts_.cluster.has_leader()) return;
-  Fail(base::StrCat(against, " of ", voters, " voting members do not share the history of this member (",
-                    ReasonOf(reason), "). This member cannot tell how many revisions only it has"));
+  Fail(base::StrCat(against, " of ", voters,
+                    " voting members do not share the cluster epoch of this member (", ReasonOf(reason),
+                    "). This member cannot tell how many revisions only it has"));
 }
 
 void EpochKeeper::Fail(std::string why) {

@@ -195,7 +195,7 @@ void Failover::Meet(const std::string& responds_at, const FailoverRecord& messag
   rival_seen_ = Now();
   const std::string sender = absl::StrJoin(other.peer_urls(), ",");
   if (Now() - rival_since_ >= kTimeToShutDown && std::exchange(rival_, sender).empty())
-    KVD_LOG(kError, "split brain: another history of this cluster takes writes too", {"other-member", sender},
+    KVD_LOG(kError, "split brain: another epoch of this cluster takes writes too", {"other-member", sender},
             {"advice", kHowToEndASide});
 }
 
@@ -333,7 +333,7 @@ void Failover::BeginService() {
     confirmed = After(record_, failover_event::Confirmed{});
   }
   if (const absl::Status saved = WriteFailover(fs_, member_dir_, confirmed); !saved.ok()) {
-    KVD_LOG(kError, "cannot record that this member has taken over; trying again", {"error", saved});
+    KVD_LOG(kError, "cannot record that this member is the recovered member; trying again", {"error", saved});
     return;
   }
   const base::MutexLock lock(mutex_);

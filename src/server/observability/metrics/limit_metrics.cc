@@ -59,11 +59,12 @@ std::string LimitMetrics(Gate& gate, const Caller& caller) {
       gauge("kvd_limit_max_writes_per_second", "The limit's --writes-per-second.", use.writes_per_second());
     if (!use.user().empty()) continue;
     gauge("kvd_limit_used_bytes", "Size of the keys with this prefix.", use.bytes());
-    gauge("kvd_limit_history_bytes", "Size of their earlier values and deletions.", use.old_bytes());
+    gauge("kvd_limit_history_bytes", "Size of the old revisions of the keys with this prefix.",
+          use.old_bytes());
     if (use.max_bytes() == 0) continue;
     gauge("kvd_limit_max_bytes", "The limit's --max-bytes.", use.max_bytes());
-    gauge("kvd_limit_fill_ratio", "Used part of the space that the keys, or their history, may take now.",
-          use.fill());
+    gauge("kvd_limit_fill_ratio",
+          "Used part of the space that the keys, or their old revisions, may take now.", use.fill());
   }
   return sink.Text();
 }

@@ -83,9 +83,10 @@ void CollectConsensus(const Node& node, NodeSink sink) {
              replica.requests_pending());
   sink.Counter("etcd_server_proposals_failed_total", "Requests that were not committed in time.",
                replica.proposals().failed());
-  sink.Gauge("kvd_server_members_of_other_history",
-             "Members that this one refuses, because they have another history or have lost their log.",
-             static_cast<double>(node.epoch().refused_members()));
+  sink.Gauge(
+      "kvd_server_members_of_other_history",
+      "Members that this one refuses, because they belong to another cluster epoch or have lost their log.",
+      static_cast<double>(node.epoch().refused_members()));
   sink.Gauge(
       "kvd_server_apply_level",
       "The version of the rules for applying log entries that is in force, because all members have it.",
@@ -233,7 +234,7 @@ void CollectLeases(const Node& node, NodeSink sink) {
   sink.Counter("etcd_debugging_lease_granted_total", "Leases granted.", stats.granted.value());
   sink.Counter("etcd_debugging_lease_revoked_total", "Leases revoked, also because they had expired.",
                stats.revoked.value());
-  sink.Counter("etcd_debugging_lease_renewed_total", "Renewals of leases that this leader has made.",
+  sink.Counter("etcd_debugging_lease_renewed_total", "Keep-alives of leases that this leader has served.",
                stats.renewed.value());
   sink.Counter("etcd_debugging_server_lease_expired_total", "Expired leases that this leader has revoked.",
                node.leases().expired());
@@ -246,7 +247,7 @@ void CollectWatches(const Node& node, NodeSink sink) {
   const WatchHub::Timings& timings = node.watch_hub().timings();
   sink.Gauge("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.", stats.streams);
   sink.Gauge("etcd_debugging_mvcc_watcher_total", "Watches.", stats.watchers);
-  sink.Gauge("etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind and read the history.",
+  sink.Gauge("etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind and read old revisions.",
              stats.unsynced_watchers);
   sink.Counter("etcd_debugging_mvcc_events_total", "Events sent to watches.", stats.events_sent);
   sink.Gauge("etcd_debugging_mvcc_pending_events_total", "Events that wait for their delivery.",

@@ -26,14 +26,15 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
     return absl::FailedPreconditionError(
         base::StrCat(member.data_dir, " has no data on which a member has served",
                      aside.empty() ? ""
-                                   : base::StrCat(". To use data that are set aside, such as ", aside.back(),
+                                   : base::StrCat(". To use data that were renamed, such as ", aside.back(),
                                                   ", move them and their log back first")));
   }
   if (!facts->failure.ok()) return facts->failure;
   const auto own = std::ranges::find(facts->members, facts->member_id, &Member::id);
   if (facts->epoch == 0 || own == facts->members.end() || own->client_urls.empty())
     return absl::FailedPreconditionError(
-        "this member cannot take over: it was removed, or has never caught up with its cluster");
+        "this member cannot become the recovered member: it was removed, or has never caught up with its "
+        "cluster");
   base::FileSystem& fs = base::PosixFileSystem();
   const absl::StatusOr<std::unique_ptr<base::FileLock>> lock = LockLog(fs, member.WalDir());
   if (!lock.ok()) return lock.status();
@@ -63,7 +64,7 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
   chosen.own.set_revision(facts->committed_revision);
   *chosen.own.mutable_succession() = facts->succession;
   if (status = RecordEvent(fs, member.MemberDir(), chosen).status(); !status.ok()) return status;
-  KVD_LOG(kWarn, base::StrCat("the next start of this member takes over; any writes after revision ",
+  KVD_LOG(kWarn, base::StrCat("the next start makes this member the only voter; any writes after revision ",
                               facts->revision, " are dropped"));
   return facts->revision;
 }

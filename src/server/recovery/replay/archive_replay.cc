@@ -233,9 +233,9 @@ void WarnOfPredecessor(archive::RecoveryPlanner& planner, const archive::Recover
     const archive::Timeline* const earlier = archive::PredecessorWithMore(*own, *all);
     if (earlier == nullptr) return;
     KVD_LOG(kWarn,
-            base::StrCat("an earlier history has higher revisions. If the cluster has lost its data and "
-                         "begun empty, restore it with ",
-                         archive::DescribeChoices({earlier}), " before the retention removes that"));
+            base::StrCat("an earlier history has higher revisions: the archive also holds an earlier cluster "
+                         "epoch. If the cluster has lost its data and begun empty, restore it with ",
+                         archive::DescribeChoices({earlier}), " before the retention removes that epoch"));
   }
 }
 

@@ -30,7 +30,8 @@ std::string Nearest(const Timeline& timeline, const Range& range, bool before = 
 }
 
 absl::Status NoBase(const Target& target) {
-  return absl::NotFoundError(base::StrCat("the archive in ", target.url(), " has no complete base yet"));
+  return absl::NotFoundError(
+      base::StrCat("the archive in ", target.url(), " has no complete base backup yet"));
 }
 
 // The wanted point lies after the range.

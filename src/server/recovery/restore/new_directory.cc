@@ -183,11 +183,9 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
       return is_down;
     if (ancestry.has_lost_id && !request_.member.library.is_embedded)
       KVD_LOG(kWarn,
-              "the cluster gets a new ID, because no old data show its former one. To keep that, repeat this "
-              "with "
-              "the --initial-cluster-token of its first start. For a cluster from discovery, that is its "
-              "discovery "
-              "URL or token");
+              "the cluster gets a new ID, because no old data show its former one. To keep the former ID, "
+              "repeat this command with the --initial-cluster-token of the cluster's first start. For a "
+              "cluster from discovery, that is its discovery URL or token");
     // The operator may have renamed the old directory.
     for (const FormerDirectory& beside :
          DirectoriesBeyond(target_.data_dir(), identity_, ancestry.revision)) {

@@ -140,7 +140,9 @@ void AddLaterMembers(archive::Target& from, const std::string& timeline, const s
   archive::RecoveryPlanner planner(from);
   const absl::StatusOr<std::vector<Member>> members = ReplayForMembers(planner, timeline, scratch, request);
   if (members.ok()) return ancestry.Add(*members);
-  KVD_LOG(kWarn, "the archive does not give its newest members; keep off any machine that has joined since",
+  KVD_LOG(kWarn,
+          "the archive does not give its newest members; if a machine has joined the cluster after the "
+          "restored state, keep its member stopped",
           {"error", members.status()});
 }
 
