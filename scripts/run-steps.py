@@ -37,8 +37,8 @@ RELEASE_BUILD = ROOT / "build" / "release"
 GATE, BUILD = "gate", "build"
 # Any change of the product voids their results. The other parts run once in a release.
 ON_THE_FINAL_PRODUCT = (GATE, "dist")
-STORAGE = ("src/base", "src/wal", "src/storage", "src/server/disk", "src/server/node", "src/server/features", "src/server/replica",
-           "tools/kvutl")
+STORAGE = ("src/base", "src/wal", "src/storage", "src/server/disk", "src/server/node", "src/server/features",
+           "src/server/replica", "tools/kvutl")
 # What a part tests. While these files stay the same, its pass in an earlier release counts. Other parts test the whole product.
 SUBJECTS = {
     "backup": (*STORAGE, "src/server/archive", "src/server/recovery", "src/net", "tools/kvctl", "tests/conformance/recovery"),
