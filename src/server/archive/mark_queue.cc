@@ -28,9 +28,10 @@ Mark MarkQueue::Record(LogSource::Position applied, WallTime time, WallTime curr
   return newest_;
 }
 
-std::optional<Mark> MarkQueue::First() const {
+std::optional<Mark> MarkQueue::FirstAfter(raft::Index index) const {
   base::MutexLock lock(mutex_);
-  return marks_.empty() ? std::nullopt : std::optional<Mark>(marks_.front());
+  const auto first = std::ranges::upper_bound(marks_, index, {}, &Mark::index);
+  return first == marks_.end() ? std::nullopt : std::optional<Mark>(*first);
 }
 
 void MarkQueue::RemoveThrough(raft::Index index) {

@@ -1,5 +1,5 @@
-// The marks (format.h) that a member has taken, and that no segment has yet. Followers take marks too: the
-// marks of a leader are lost with it, and the next leader has to archive the same entries with their times.
+// The marks (format.h) that a member has taken, and that the target does not have yet. Followers take marks
+// too: the next leader has to archive the same entries with their times. That can be the former leader again.
 //
 // Thread-safe.
 #pragma once
@@ -20,8 +20,8 @@ class MarkQueue {
   // call. `current_at`: all writes that were acknowledged before this time are among them; 0: not known.
   // Returns the newest state that was recorded, which is not older than this.
   Mark Record(LogSource::Position applied, WallTime time, WallTime current_at);
-  // The oldest mark.
-  std::optional<Mark> First() const;
+  // The oldest mark after this entry.
+  std::optional<Mark> FirstAfter(raft::Index index) const;
   // Removes the marks up to this entry.
   void RemoveThrough(raft::Index index);
   // The entry of the last mark that was removed.

@@ -210,9 +210,9 @@ absl::Status SegmentWriter::Advance(bool flush) {
   const absl::StatusOr<LogSource::Position> applied = parts_.source.Applied();
   if (!applied.ok()) return applied.status();
   const Mark now = parts_.marks.Record(*applied, ToWallTime(parts_.clock.Wall()), /*current_at=*/0);
-  for (std::optional<Mark> mark; (mark = parts_.marks.First()) && mark->index <= now.index;) {
+  for (std::optional<Mark> mark; (mark = parts_.marks.FirstAfter(marked_)) && mark->index <= now.index;) {
     if (absl::Status taken = TakeEntriesTo(*mark); !taken.ok()) return taken;
-    parts_.marks.RemoveThrough(mark->index);
+    marked_ = mark->index;
   }
   // The marks of these entries are gone if the entries were in a segment that the archive has lost.
   if (absl::Status taken = TakeEntriesTo(now); !taken.ok()) return taken;
@@ -277,6 +277,7 @@ absl::Status SegmentWriter::WriteSegment() {
   written_at_ = parts_.clock.Monotonic();
   finished_ = std::string();
   archived_ = finished_name_.last;
+  parts_.marks.RemoveThrough(std::min(archived_, marked_));
   KeepLogFor(parts_.source, archived_);
   return absl::OkStatus();
 }

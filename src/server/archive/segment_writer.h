@@ -77,6 +77,7 @@ class SegmentWriter {
   // The marks for the entries up to the next mark are lost, because they were meant for a segment that the
   // archive does not have.
   bool lacks_marks_;
+  raft::Index marked_ = 0;  // the entry of the last mark that this writer has taken from the queue
   std::unique_ptr<SegmentBuilder> segment_;
   // A finished segment that the target has not taken yet.
   SegmentName finished_name_;

@@ -314,6 +314,24 @@ TEST_F(ArchiveFaultsTest, ToTime_AfterTheLeaderWasLost_HasItsLastWrites) {
   for (size_t i = 0; i < times.size(); ++i) EXPECT_EQ(Restore(At(times[i])).value_or(0), 13 + i) << i;
 }
 
+TEST_F(ArchiveFaultsTest, ToTime_WhenTheLeadershipComesBack_HasEachSecond) {
+  Member member(*this, 1);
+  member.archiver.Start();
+  Work({&member}, 12);
+  std::vector<WallTime> times;
+  for (int i = 0; i < 6; ++i) {
+    Work({&member}, 1);
+    times.push_back(WallNow());
+  }
+  member.log.leads = false;
+  scheduler_.RunFor(seconds(2));
+  ASSERT_LT(Timelines().at(0).segments.back().revision, 13);
+  member.log.leads = true;
+  member.log.term = 3;
+  Work({&member}, 15);
+  for (size_t i = 0; i < times.size(); ++i) EXPECT_EQ(Restore(At(times[i])).value_or(0), 13 + i) << i;
+}
+
 TEST_F(ArchiveFaultsTest, ToTime_WhenTheNextLeaderWasBehind_Fails) {
   Member first(*this, 1), second(*this, 2);
   second.log.leads = false;
