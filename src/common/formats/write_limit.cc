@@ -8,6 +8,7 @@ std::string ValueOf(const WriteLimit& limit) {
   base::Json value = base::Json::object();
   if (limit.max_bytes > 0) value["max_bytes"] = limit.max_bytes;
   if (limit.writes_per_second > 0) value["writes_per_second"] = limit.writes_per_second;
+  if (limit.bytes_per_second > 0) value["bytes_per_second"] = limit.bytes_per_second;
   return value.dump();
 }
 
@@ -24,8 +25,9 @@ std::optional<WriteLimit> ParseLimit(std::string_view key, std::string_view valu
   }
   const absl::StatusOr<base::Json> json = base::ParseJson(value);
   if (!json.ok() || !base::ReadInteger(*json, "max_bytes", &limit.max_bytes) ||
-      !base::ReadInteger(*json, "writes_per_second", &limit.writes_per_second) || limit.max_bytes < 0 ||
-      limit.writes_per_second < 0) {
+      !base::ReadInteger(*json, "writes_per_second", &limit.writes_per_second) ||
+      !base::ReadInteger(*json, "bytes_per_second", &limit.bytes_per_second) || limit.max_bytes < 0 ||
+      limit.bytes_per_second < 0 || limit.writes_per_second < 0) {
     return std::nullopt;
   }
   // A stored record does not name its writer, so the bytes of a user cannot be counted.

@@ -2,7 +2,9 @@
 // limits. A limit is for the keys with a prefix, or for one user.
 //
 //   /_kvd/limits//tenant-a/    {"max_bytes":1073741824,"writes_per_second":500}
-//   /_kvd/user-limits/alice    {"writes_per_second":500}
+//   /_kvd/user-limits/alice    {"writes_per_second":500,"bytes_per_second":1048576}
+//
+// A reader ignores the fields that it does not know, so an older member enforces the rest of a limit.
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -30,7 +32,8 @@ struct WriteLimit {
   std::string prefix = {};  // of the keys; unused if there is a user
   std::string user = {};
   int64_t max_bytes = 0;  // of keys, values and metadata (server/features/limits/space_rule.h); 0: no limit
-  int64_t writes_per_second = 0;  // 0: no limit
+  int64_t writes_per_second = 0;  // keys that are put; 0: no limit
+  int64_t bytes_per_second = 0;   // of their records; 0: no limit
 
   friend bool operator==(const WriteLimit&, const WriteLimit&) = default;
 };
