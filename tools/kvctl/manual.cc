@@ -151,7 +151,7 @@ Manual::Group MemberPages() {
            "Shows the survivors and the writes that may be lost, and asks. It refuses while a quorum "
            "responds."},
           {"member leave", "kvctl --endpoints 127.0.0.1:2379 member leave",
-           "With MEMBER, it refuses unless the member at the endpoint has this name or ID."},
+           "With MEMBER, the command refuses unless the member at the endpoint has this name or ID."},
           {"move-leader", "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 move-leader m2",
            "The leader must be among the endpoints. MEMBER is the name or ID of the new leader. If members "
            "have a --leader-priority, it prints for how long priorities will not move the leadership."},
@@ -167,9 +167,9 @@ Manual::Group BackupPages() {
            "kvctl snapshot save - | gzip > backup.db.gz\n"
            "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 snapshot save backup.db "
            "--require-quorum",
-           "Of several endpoints it takes one that confirms with a quorum that its data are current. If "
-           "none\n"
-           "does, it takes the one with the newest data, warns, and replaces no newer backup.\n"
+           "Of several endpoints, the command takes one that confirms with a quorum that its data are "
+           "current.\n"
+           "If none does, it takes the one with the newest data, warns, and replaces no newer backup.\n"
            "FILE may be a link, a pipe, or - for stdout. `kvutl snapshot restore` restores the backup."},
           {"snapshot status", "kvctl snapshot status backup.db -w table"},
           {"backup list", "kvctl backup list --from file:///mnt/backup/kvd"},

@@ -44,7 +44,7 @@ class VerifyCommand final : public Command {
     flags_ = &flags;
     archive_.Define(flags);
     flags.String("timeline", &timeline_, "the timeline of the archive, as `kvctl backup list` names it");
-    flags.Bool("all", &all_, "replay from every base, and fail for a gap or a damaged file anywhere");
+    flags.Bool("all", &all_, "replay from every base backup, and fail for a gap or a damaged file anywhere");
     flags.Duration("max-age", &max_age_,
                    "fail if the newest state in the archive is older; no limit if not set");
     flags.Bool("allow-no-hashes", &allow_no_hashes_,
@@ -164,15 +164,16 @@ class VerifyCommand final : public Command {
                        ", so its age is unknown; check the clocks of the leader and of this machine"));
     }
     if (verified.hashes > 0 || allow_no_hashes_) return absl::OkStatus();
-    return absl::FailedPreconditionError(base::StrCat(
-        "the archive replays to revision ", newest.revision,
-        ", but has no hash to compare with: kvd 0.2.0 records none, and later versions record the first one "
-        "shortly after a base. --allow-no-hashes accepts such an archive"));
+    return absl::FailedPreconditionError(
+        base::StrCat("the archive replays to revision ", newest.revision,
+                     ", but has no hash to compare with: kvd 0.2.0 records none, and later versions record "
+                     "the first one shortly after a base backup. --allow-no-hashes accepts such an archive"));
   }
 
   static void Print(const Verified& verified, std::string_view format, Streams streams) {
     if (verified.bases_without_hash > 0) {
-      streams.err << "Warning: bases that no recorded hash covers: " << verified.bases_without_hash << "\n";
+      streams.err << "Warning: base backups that no recorded hash covers: " << verified.bases_without_hash
+                  << "\n";
     }
     if (verified.uncompared > 0) {
       streams.err << "Warning: revisions that no recorded hash covers: " << verified.uncompared << "\n";

@@ -204,9 +204,10 @@ class ClusterFileCommand final : public Command {
       ClusterFile list;
       list.members = server::AddressesOfVoters(ctl::TodaysMembers(own));
       if (list.members.empty())
-        return absl::FailedPreconditionError(base::StrCat(
-            "this machine has no data of a member in ", own.data_dir,
-            ", so it does not know today's members; run the command on one, or pass --data-dir"));
+        return absl::FailedPreconditionError(
+            base::StrCat("this machine has no data of a member in ", own.data_dir,
+                         ", so it does not know the current members; run the command on a member's machine, "
+                         "or pass --data-dir"));
       taken = absl::OkStatus();
       for (const auto& entry : added) {
         // The new machine replaces a member at its address.
@@ -288,7 +289,7 @@ std::vector<CommandEntry> ClusterCommands() {
   return {{"init", "NAME=ADDRESS...", "write the one file that all machines of a new cluster need",
            [] { return std::make_unique<InitCommand>(); }},
           {"cluster-file", "[NAME=ADDRESS...]",
-           "on a member: print the cluster file with today's voters and new machines",
+           "on a member: print the cluster file with the current voters and new machines",
            [] { return std::make_unique<ClusterFileCommand>(); }},
           {"client", "NAME", "issue the certificate of a client, and print the flags for kube-apiserver",
            [] { return std::make_unique<ClientCommand>(); }}};

@@ -136,7 +136,7 @@ class CheckCommand final : public Command {
       return absl::OkStatus();
     }
     if (source == Source::kEtcd)
-      streams.out << "database: that of etcd. The next start of kvd takes it over\n";
+      streams.out << "database: that of etcd. The next start of kvd converts it in place\n";
     if (source == Source::kReceived)
       streams.out << "database: a received snapshot. The next start activates it\n";
     // Opening the store has read all records, compared the latest ones with the history, and checked the

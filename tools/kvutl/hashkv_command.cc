@@ -90,7 +90,7 @@ class HashKvCommand final : public Command {
 }  // namespace
 
 std::vector<CommandEntry> HashKvCommands() {
-  return {{"hashkv", "FILE|DIR", "print the hash of the history in a backup or data directory",
+  return {{"hashkv", "FILE|DIR", "print the hash of the key history in a backup or data directory",
            [] { return std::make_unique<HashKvCommand>(); }}};
 }
 

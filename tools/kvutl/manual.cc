@@ -27,12 +27,15 @@ const ctl::Manual& KvutlManual() {
               {"Recovery",
                {{"recover",
                  "kvutl recover\nkvutl recover --to-time 2026-12-17T03:59Z\nkvutl recover backup.db",
-                 "Stop all members, and run it on one machine. Without FILE it reads the member's archive.\n"
-                 "Then start that member, set the data of the others aside, and start them. The old data of\n"
+                 "Stop all members, and run the command on one machine. Without FILE it reads the member's "
+                 "archive.\n"
+                 "Then start that member, rename the old data of the others, and start them. The old data "
+                 "of\n"
                  "this member move to before-restore-N in its data directory."},
                 {"take-back", "kvutl take-back\nkvutl take-back --data-dir /var/lib/kvd",
-                 "Stop all members, and run it on the machine whose member has reported the most revisions.\n"
-                 "Then start that member, set the data of the others aside, and start them."}}},
+                 "Stop all members, and run the command on the machine whose member has reported the most "
+                 "revisions.\n"
+                 "Then start that member, rename the old data of the others, and start them."}}},
               {"Backup files",
                {{"snapshot status", "kvutl snapshot status backup.db -w table",
                  "FILE may be a pipe, or - for stdin. Such a backup is first copied to $TMPDIR or /tmp."},
@@ -43,7 +46,8 @@ const ctl::Manual& KvutlManual() {
                  "  --initial-advertise-peer-urls http://10.0.0.1:2380 \\\n"
                  "  --initial-cluster "
                  "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380",
-                 "Stop all members, and run it for each of them with the same file. To repair one member of "
+                 "Stop all members, and run the command for each of them with the same file. To repair one "
+                 "member of "
                  "a\n"
                  "running cluster, use `kvctl member recover` instead. FILE may be a pipe, or - for stdin.\n"
                  "Such a backup is first copied to the volume of DIR."}}},

@@ -89,10 +89,9 @@ void NewMemberFlags::Define(FlagSet& flags, bool recovers) {
 }
 
 void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
-  flags.StringList(
-      "members", &members_,
-      "with a cluster file: NAME=ADDRESS of each machine of the restored cluster, in the place of "
-      "today's voters");
+  flags.StringList("members", &members_,
+                   "with a cluster file: NAME=ADDRESS of each machine of the restored cluster, in the place "
+                   "of the current voters");
   flags.Bool("in-place", &in_place_,
              "replace the data of a stopped member after all checks, and continue above their revision. They "
              "are kept in before-restore-N within --data-dir and --wal-dir");

@@ -17,7 +17,7 @@ namespace kvd::utl {
 
 inline constexpr std::string_view kHowOthersJoin =
     "Start each other member once this one serves. Unless it joins by itself, it exits, and prints the "
-    "command that sets its old data aside and lets it join (\"Restore the cluster\" in docs/recovery.md).\n";
+    "command that renames its old data and lets it join (\"Restore the cluster\" in docs/recovery.md).\n";
 
 class NewMemberFlags {
  public:

@@ -155,7 +155,7 @@ std::vector<CommandEntry> ArchiveCommands() {
   return {
       {"recover", "[FILE]", "restore the archive or a backup file on one member, which the others then join",
        [] { return std::make_unique<RestoreCommand>(RestoreCommand::Kind::kRecovery); }},
-      {"take-back", "", "make the data of a member that has given way to a recovery the cluster again",
+      {"take-back", "", "reverse a recovery: go on with the data of a member that the recovery has shut down",
        MakeTakeBackCommand},
       {"restore", "--from URL --data-dir DIR", "make the data directory of a new member from an archive",
        [] { return std::make_unique<RestoreCommand>(RestoreCommand::Kind::kArchive); }},

@@ -83,7 +83,7 @@ class SalvageCommand final : public Command {
     if (absl::Status written = WriteBackup(scratch, out); !written.ok()) return written;
     for (const std::string& loss : losses_) out << "Lost: " << loss << "\n";
     out << (losses_.empty() ? "No current data are lost. " : "")
-        << "The backup has no old versions of keys.\n";
+        << "The backup has no old revisions of keys.\n";
     if (may_have_lost_auth_) {
       return absl::DataLossError(base::StrCat(
           "authentication is off in the backup, but it may have been on before the damage. So ", data_dir_,

@@ -36,7 +36,8 @@ class TakeBackCommand final : public Command {
       if (!given.ok()) return FailedWith(given);
     }
     streams.output->Set({Node::Text("dataDir", member.data_dir), Node::Number("sourceRevision", *revision)});
-    streams.out << member.name << " takes over at its next start, with all its writes up to revision "
+    streams.out << member.name
+                << " becomes the only voter at its next start, with all its writes up to revision "
                 << *revision << ". Start it. " << kHowOthersJoin;
     return Success();
   }

@@ -58,7 +58,7 @@ absl::StatusOr<std::vector<BackupCandidate>> UsableEndpoints(Client& client) {
   }
   if (clusters.size() > 1 || epochs.size() > 1) {
     return absl::FailedPreconditionError(base::StrCat("the endpoints belong to different ",
-                                                      clusters.size() > 1 ? "clusters" : "histories",
+                                                      clusters.size() > 1 ? "clusters" : "cluster epochs",
                                                       "; pass only those of the cluster to save"));
   }
   std::stable_sort(usable.begin(), usable.end(), [](const BackupCandidate& a, const BackupCandidate& b) {

@@ -122,7 +122,7 @@ class CompactionCommand final : public Command {
 
 std::vector<CommandEntry> KvCommands() {
   return {
-      {"compaction", "REVISION", "remove the history before this revision",
+      {"compaction", "REVISION", "remove the old revisions before this revision",
        [] { return std::make_unique<CompactionCommand>(); }},
       {"del", "KEY [RANGE_END]", "delete a key or an interval of keys",
        [] { return std::make_unique<DelCommand>(); }},

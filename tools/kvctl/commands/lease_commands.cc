@@ -78,7 +78,7 @@ class KeepAliveCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags_ = &flags;
-    flags.Bool("once", &once_, "renew once and exit");
+    flags.Bool("once", &once_, "send one keep-alive and exit");
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
@@ -133,7 +133,7 @@ std::vector<CommandEntry> LeaseCommands() {
   return {
       {"lease grant", "TTL", "create a lease that expires after TTL seconds",
        [] { return std::make_unique<GrantCommand>(); }},
-      {"lease keep-alive", "ID", "renew a lease until it is revoked, or kvctl is interrupted",
+      {"lease keep-alive", "ID", "keep a lease alive until it is revoked, or kvctl is interrupted",
        [] { return std::make_unique<KeepAliveCommand>(); }},
       {"lease list", "", "show the IDs of the leases", [] { return std::make_unique<LeaseListCommand>(); }},
       {"lease revoke", "ID", "revoke a lease and delete its keys",

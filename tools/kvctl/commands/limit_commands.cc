@@ -160,7 +160,7 @@ std::vector<CommandEntry> LimitCommands() {
   return {{"limit set", "[prefix]",
            "limit the disk space or the writes of the keys with a prefix, or the writes of a user",
            [] { return std::make_unique<LimitSetCommand>(); }},
-          {"limit list", "", "show the limits, and how much disk space the keys and their history take",
+          {"limit list", "", "show the limits, and how much disk space the keys and their old revisions take",
            [] { return std::make_unique<LimitListCommand>(); }},
           {"limit remove", "[prefix]", "remove the limit of a prefix or user",
            [] { return std::make_unique<LimitRemoveCommand>(); }}};

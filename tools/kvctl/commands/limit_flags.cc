@@ -18,7 +18,8 @@ constexpr LimitPart kLimitParts[] = {
      .is_size = true,
      .is_for_users = false,
      .tenant_default = int64_t{1} << 30,
-     .help = "disk space for the keys and their values; also for their history while space is short: 1GiB"},
+     .help = "disk space for the keys and their values, such as 1GiB; their old revisions count too while "
+             "space is short"},
     {.value = &WriteLimit::writes_per_second,
      .flag = "writes-per-second",
      .field = "writesPerSecond",

@@ -119,7 +119,7 @@ class TxnCommand final : public Command {
     return Fail(kExitInvalidInput,
                 base::StrCat("EOF: the input ends in the ", name, ", so nothing was sent\n",
                              may_end_input ? "The last request may be cut off: end it with a line end."
-                                           : "An empty line must end this block, also if it is empty.",
+                                           : "An empty line must end this block, even if it is empty.",
                              " See `kvctl txn --help`."));
   }
 

@@ -51,7 +51,8 @@ class FailoverCommand final : public Command {
     }
     session.out() << Plan();
     session.output().Set(PlanFields());
-    if (!survivors_[0].state.refusal().empty()) return Fail(kExitError, "no member can take over");
+    if (!survivors_[0].state.refusal().empty())
+      return Fail(kExitError, "no member can become the recovered member");
     // Before the request, because the end of a container also ends this process.
     session.out() << "If the other members can come back, start them instead: nothing is lost.\n"
                      "In a survivor's container, this command is killed when that member exits (code 137).\n"
@@ -120,7 +121,8 @@ class FailoverCommand final : public Command {
       }
       if (!survivors_.empty() && member.epoch != survivors_[0].member.epoch)
         return Fail(kExitError,
-                    "the members are of different histories, as after a failover; see `kvctl status`");
+                    "the members are of different histories (cluster epochs), as after a failover; see "
+                    "`kvctl status`");
       Survivor& survivor = survivors_.emplace_back(Survivor{member});
       const Status asked =
           session.client().CallEndpoint(member.endpoint, kvdpb::FailoverRequest(), &survivor.state);
@@ -257,7 +259,7 @@ class FailoverCommand final : public Command {
 }  // namespace
 
 std::vector<CommandEntry> FailoverCommands() {
-  return {{"failover", "", "go on with the newest survivor after the quorum is lost for good",
+  return {{"failover", "", "recover the cluster from its newest survivor after the quorum is lost for good",
            [] { return std::make_unique<FailoverCommand>(); }}};
 }
 

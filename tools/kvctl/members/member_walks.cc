@@ -265,8 +265,9 @@ class RecoverCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.String("peer-urls", &peer_urls_, "the member's peer URLs; default: those it has");
-    flags.String("data-dir", &data_dir_, "on the member's machine: its data directory, to be moved aside");
-    flags.String("wal-dir", &wal_dir_, "the member's --wal-dir, if it has one; its log is moved aside too");
+    flags.String("data-dir", &data_dir_,
+                 "on the member's machine: its data directory, whose old data are renamed");
+    flags.String("wal-dir", &wal_dir_, "the member's --wal-dir, if it has one; its old log is renamed too");
     flags.Bool("read-replica", &read_replica_,
                "for a member that is not listed any more: add it as a read replica");
     flags.Duration("wait", &wait_, "how long to wait until the member has caught up");
@@ -427,13 +428,13 @@ class RecoverCommand final : public Command {
         !data_dir_.empty() &&
         std::filesystem::exists(server::MemberPath(data_dir_, server::file_name::kLog), ignored);
     if (data_dir_.empty()) {
-      walk.Say() << "move its data directory aside, on its own machine: mv -T --backup=numbered "
+      walk.Say() << "rename its old data, on the machine of that member: mv -T --backup=numbered "
                     "DATA-DIR/member DATA-DIR/member.broken\n";
     } else if (Exit exit = Report(walk, RenameData(data_dir_)); !exit.ok()) {
       return exit;
     }
     if (!wal_dir_.empty()) return Report(walk, RenameLog(wal_dir_));
-    if (!has_log) walk.Note() << "if it has a --wal-dir, move the files in that directory aside too\n";
+    if (!has_log) walk.Note() << "if it has a --wal-dir, move the files out of that directory too\n";
     walk.Flush();
     return Success();
   }
@@ -454,9 +455,11 @@ class RecoverCommand final : public Command {
 
 std::vector<CommandEntry> MemberWalkCommands() {
   return {
-      {"member recover", "MEMBER", "bring a member back that has lost its data: remove, add, catch up, vote",
+      {"member recover", "MEMBER",
+       "bring back a member that has lost its data: remove it, add it again, and promote it",
        [] { return std::make_unique<RecoverCommand>(); }},
-      {"member replace", "MEMBER", "put a new member in the place of an old one: add, catch up, vote, remove",
+      {"member replace", "MEMBER",
+       "put a new member in the place of an old one: add and promote it, and remove the old one",
        [] { return std::make_unique<ReplaceCommand>(); }},
   };
 }

@@ -181,7 +181,7 @@ class Migration {
     }
     return Fail(kExitError,
                 base::StrCat("the members' data differ at revision ", compared->revision, ": ",
-                             compared->difference, "\nFind out which member is wrong, stop it, and call ",
+                             compared->difference, "\nFind out which member is wrong, stop it, and run ",
                              "`kvctl member recover NAME`: it gets a new copy of the data."));
   }
 

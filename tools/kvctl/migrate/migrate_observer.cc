@@ -221,7 +221,8 @@ void MigrateObserver::Ask(const std::vector<std::string>& urls, MigrateMember* m
   if (const uint64_t epoch = EpochIn(status); epoch != 0) {
     if (state->epoch == 0) state->epoch = epoch;
     if (state->epoch != epoch) {
-      state->refusal = "the members are of different histories; `kvctl status` says what to do";
+      state->refusal =
+          "the members are of different histories (cluster epochs); `kvctl status` says what to do";
     }
   }
   member->version = status.version();

@@ -69,7 +69,7 @@ class JournalFiller final : public server::ReplayObserver {
       if (absl::Status on = Scratch::GoOn(); !on.ok()) return on;
       const storage::EventHistory epoch = store.Events(interval, {.from_revision = next});
       if (epoch.error != storage::StoreError::kNone)
-        return absl::DataLossError("the history in a base cannot be read");
+        return absl::DataLossError("the key history in a base backup cannot be read");
       for (const storage::Event& event : epoch.events) OnChange(event, "");
       next = epoch.next_revision;
     }
@@ -208,7 +208,8 @@ class ArchiveSource final : public Source {
         plans_.push_back(std::move(plan));
       }
     }
-    if (parts.empty()) return absl::NotFoundError(base::StrCat(description(), " has no complete base yet"));
+    if (parts.empty())
+      return absl::NotFoundError(base::StrCat(description(), " has no complete base backup yet"));
     if (follows_cluster_ && End().revision < context_.cluster->revision()) {
       present_ = OpenLiveSource(context_, End().revision);
       parts.push_back(context_.cluster->revision() + 1);
@@ -250,7 +251,8 @@ class ArchiveSource final : public Source {
     const absl::StatusOr<archive::RecoveryPlan> plan = planner_->Plan(wanted);
     if (!plan.ok()) {
       return {plan.status().code(),
-              base::StrCat("the current history has no base that early, and ", plan.status().message())};
+              base::StrCat("the current cluster epoch has no base backup that early, and ",
+                           plan.status().message())};
     }
     named_timeline_ = plan->directory;
     return List();
@@ -260,7 +262,7 @@ class ArchiveSource final : public Source {
     return absl::FailedPreconditionError(
         base::StrCat(description(),
                      " is of another cluster, or from before a restore or failover: this cluster has the ID ",
-                     base::HexId(context_.cluster->id()), " and the history ",
+                     base::HexId(context_.cluster->id()), " and the epoch ",
                      archive::ShownEpoch(context_.cluster->epoch()),
                      ". To read it anyway, add --other-cluster and ", archive::DescribeChoices(offered)));
   }

@@ -197,7 +197,7 @@ absl::Status TakeState(int64_t revision, Ancestry& past) {
     return j.first() <= revision && revision <= j.last();
   });
   if (journal == past.journals.end())
-    return absl::DataLossError("the parts of the history contradict each other");
+    return absl::DataLossError("the parts of the key history contradict each other");
   absl::StatusOr<State> state = journal->StateAt(revision);
   if (!state.ok()) return state.status();
   past.revision = revision;

@@ -99,7 +99,7 @@ class FileSource final : public Source {
     if (epoch != 0 && cluster.epoch() != 0) {
       if (epoch == cluster.epoch()) return absl::OkStatus();
       return refusal(
-          base::StrCat("its history is ", base::HexId(epoch), ", not ", base::HexId(cluster.epoch())));
+          base::StrCat("its cluster epoch is ", base::HexId(epoch), ", not ", base::HexId(cluster.epoch())));
     }
     const absl::StatusOr<std::set<uint64_t>> members = cluster.MemberIds();
     if (!members.ok()) return members.status();

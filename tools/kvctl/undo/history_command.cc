@@ -297,7 +297,7 @@ class HistoryCommand final : public Command {
           session.err() << "Warning: up to revision " << journal.first() << ", " << source.description()
                         << " has only the last put of each key that existed then"
                         << (options_.summary ? ", which the sums leave out" : "")
-                        << (source_.has_from() ? "" : "; --from ARCHIVE reaches behind the compaction")
+                        << (source_.has_from() ? "" : "; --from ARCHIVE also reads the compacted revisions")
                         << "\n";
         }
       }
@@ -327,7 +327,7 @@ class HistoryCommand final : public Command {
 }  // namespace undo
 
 std::vector<CommandEntry> HistoryCommands() {
-  return {{"history", "[KEY]", "list the changes of keys, from the history, an archive or a backup file",
+  return {{"history", "[KEY]", "list the changes of keys, from the cluster, an archive or a backup file",
            [] { return std::make_unique<undo::HistoryCommand>(); }}};
 }
 

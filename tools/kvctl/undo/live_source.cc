@@ -36,7 +36,7 @@ class LiveSource final : public Source {
   absl::Status ReadState(const Point& point, Journal& journal) override {
     if (!point.revision) {
       return absl::InvalidArgumentError(
-          "--to-time needs --from with an archive: the cluster's history has no times");
+          "--to-time needs --from with an archive: the cluster's key history has no times");
     }
     if (*point.revision > cluster_.revision()) {
       return absl::OutOfRangeError(base::StrCat("revision ", *point.revision,
@@ -58,8 +58,8 @@ class LiveSource final : public Source {
     if (ReportsProgressTooEarly(cluster_.version())) {
       return absl::FailedPreconditionError(
           base::StrCat("etcd ", cluster_.version(),
-                       " cannot confirm that it has sent its whole history, which needs 3.4.31 or 3.5.13; "
-                       "save a backup, and read that with --from"));
+                       " cannot confirm that it has sent its whole key history, which needs 3.4.31 or "
+                       "3.5.13; save a backup, and read that with --from"));
     }
     int64_t first = first_;
     for (int attempt = 0; attempt < kMostAttempts; ++attempt) {
@@ -74,7 +74,7 @@ class LiveSource final : public Source {
       if (compacted == 0) return journal.End(std::max(first, cluster_.revision()));
       first = compacted;
     }
-    return absl::AbortedError("the cluster compacts its history faster than it can be read");
+    return absl::AbortedError("the cluster compacts its old revisions faster than they can be read");
   }
 
  private:

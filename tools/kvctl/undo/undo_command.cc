@@ -289,7 +289,7 @@ class UndoCommand final : public Command {
 
 std::vector<CommandEntry> UndoCommands() {
   return {{"undo", "[KEY]",
-           "bring deleted or changed keys back, from the history, an archive or a backup file",
+           "bring deleted or changed keys back, from old revisions, an archive or a backup file",
            [] { return std::make_unique<undo::UndoCommand>(); }}};
 }
 

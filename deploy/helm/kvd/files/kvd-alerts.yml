@@ -171,7 +171,7 @@ groups:
           severity: warning
         annotations:
           summary: A member of {{ $labels.job }} gets no more data.
-          description: Member {{ $labels.To }} has lacked entries for {{ $value | humanizeDuration }}, says the leader {{ $labels.instance }}.
+          description: Member {{ $labels.To }} has lacked log entries for {{ $value | humanizeDuration }}, as the leader {{ $labels.instance }} reports.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdLimitNearlyReached
@@ -257,7 +257,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has raised the alarm {{ $labels.alarm_type }}."
-          description: NOSPACE refuses writes, CORRUPT also other requests.
+          description: With NOSPACE, the cluster refuses writes. With CORRUPT, it refuses other requests too. kvctl status names the next step.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#disk-space-memory-and-files
 
       - alert: KvdSplitBrain
@@ -265,7 +265,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} and another side of its cluster both take writes."
+          summary: "Split brain: {{ $labels.instance }} and another side of its cluster both take writes."
           description: >-
             `kvctl status` names the other side. Save a backup of each side. Then end one of them with
             `systemctl disable --now kvd` on each of its machines.
@@ -277,8 +277,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} refuses a member that has another history."
-          description: A restore, a founding or --force-new-cluster has not reached all members.
+          summary: "{{ $labels.instance }} refuses a member of another cluster epoch."
+          description: The first start of the cluster, a restore or --force-new-cluster has not reached all members. kvctl status names the next step.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#members-and-the-quorum
 
       - alert: KvdMemberRepairedItself
@@ -417,7 +417,7 @@ groups:
           severity: critical
         annotations:
           summary: The newest state of {{ $labels.job }} cannot be restored from its archive.
-          description: The target cannot be read, or lacks a file, and the leader has not been able to write a new base.
+          description: The target cannot be read, or lacks a file, and the leader has not been able to write a new base backup.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
 
       - alert: KvdBackupOld
@@ -436,5 +436,5 @@ groups:
           severity: warning
         annotations:
           summary: The archive of {{ $labels.job }} had a break within the last hour.
-          description: Files were missing or damaged. Points in time between the break and the next base may be lost.
+          description: Files were missing or damaged. Points in time between the break and the next base backup may be lost.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive

@@ -28,7 +28,7 @@ defrag.enabled: kvd frees disk space by itself. Remove the value.
 resourcesPreset: the chart has no presets. Set resources, and set this value to none.
 {{- end }}
 {{- if eq (toString .podManagementPolicy) "OrderedReady" }}
-podManagementPolicy: the first members wait for one another, which needs Parallel. Remove the value. If the StatefulSet exists, delete it with --cascade=orphan first.
+podManagementPolicy: the initial members wait for one another, which needs Parallel. Remove the value. If the StatefulSet exists, delete it with --cascade=orphan first.
 {{- end }}
 {{- if eq (toString .automountServiceAccountToken) "false" }}
 automountServiceAccountToken: a pod that stops reads its StatefulSet, to leave the cluster after a scale-down. The token permits nothing else. Remove the value.

@@ -49,7 +49,7 @@ founderCount: a new cluster would wait for pods that replicaCount does not creat
 auth.rbac: the cluster has a root password, without which no member can leave. Keep the values. Or run `kvctl auth disable`, and set auth.rbac.create to false.
 {{- end }}
 {{- if and (not $hadRoot) (hasKey $has "ALLOW_NONE_AUTHENTICATION") (include "kvd.hasRoot" .root) }}
-auth.rbac.create: Bitnami's release has no root password, so the takeover would lock its clients out. Set the value to false.
+auth.rbac.create: Bitnami's release has no root password, so the switch to this chart would lock its clients out. Set the value to false.
 {{- end }}
 {{- if and (hasKey $has "ETCD_ROOT_PASSWORD_FILE") (include "kvd.hasRoot" .root) }}
 {{- $name := include "kvd.render" (list .root (default (include "kvd.fullname" .root) $values.auth.rbac.existingSecret)) }}
@@ -58,7 +58,7 @@ auth.rbac: the password in the Secret {{ $name }} has a line end. Bitnami's imag
 {{- end }}
 {{- end }}
 {{- if and (hasKey $has "ALLOW_NONE_AUTHENTICATION") (not .live.spec.volumeClaimTemplates) }}
-persistence.enabled: Bitnami's release has no volumes, so kvd would find no data to take over. Restore a backup into a new release.
+persistence.enabled: Bitnami's release has no volumes, so kvd would find no data to convert. Restore a backup into a new release.
 {{- end }}
 {{- $restored := false }}
 {{- range $pod.initContainers }}{{ $restored = or $restored (eq .name "restore") }}{{ end }}
@@ -149,7 +149,7 @@ replicaCount: the stopped cluster has {{ $voters }} members, and only running me
 {{- if and (eq $has 1) (gt $wants 1) (le $listed 1) }}
 replicaCount: a single member admits others only after a restart. Upgrade with replicaCount=1 and founderCount={{ $wants }} first, and keep founderCount when you raise replicaCount.
 {{- else if and (not $list) (gt $has 0) (ne $has $wants) }}
-replicaCount: the StatefulSet has {{ $has }} pods, and only members of kvd join and leave by themselves. Take over with {{ $has }}, and scale afterwards.
+replicaCount: the StatefulSet has {{ $has }} pods, and only members of kvd join and leave by themselves. Switch to this chart with replicaCount={{ $has }}, and scale afterwards.
 {{- end }}
 {{- $hooks := toJson .live.spec.template.spec.containers }}
 {{- if not $list }}
