@@ -104,14 +104,13 @@ void ListProblemsOfData(const OwnFacts& facts, std::vector<Condition::Problem>& 
   if (!facts.damage.empty() && facts.awaits_reads) {
     problems.push_back(
         {"databaseUnreadable", "cannot read its database: " + facts.damage,
-         "Check the disk. The member verifies the files again, and continues if they are "
-         "intact. If the error stays and no other member has the data: stop it, and run `kvutl "
-         "salvage`."});
+         "Check the disk. The member verifies the files again, and continues if they are intact. If the "
+         "error stays and no other member has the data, stop this member, and run `kvutl salvage`."});
   } else if (!facts.damage.empty()) {
     problems.push_back(
         {"databaseDamaged", "has a damaged database: " + facts.damage,
-         base::StrCat("Check the disk. If no repair runs: ", command(),
-                      ". If no other member has the data: stop it, and run `kvutl salvage`.")});
+         base::StrCat("Check the disk. If no repair is under way, run ", command(),
+                      ". If no other member has the data, stop this member, and run `kvutl salvage`.")});
   }
   if (facts.is_being_repaired) {
     problems.push_back({"repairRunning", "is receiving a copy of another member's database", "Wait."});
@@ -122,7 +121,7 @@ void ListProblemsOfData(const OwnFacts& facts, std::vector<Condition::Problem>& 
   if (facts.differs) {
     problems.push_back(
         {"dataDiffer", "has other data than the majority",
-         base::StrCat("`kvctl member diff` shows the keys. If the majority is right: ", command(), ".")});
+         base::StrCat("`kvctl member diff` shows the keys. If the majority is right, run ", command(), ".")});
   } else if (facts.is_in_doubt || facts.is_disputed) {
     problems.push_back({facts.is_disputed ? "dataDisputed" : "dataInDoubt",
                         facts.is_disputed ? "has other data than another member, and no majority agrees"

@@ -225,7 +225,7 @@ class Judgement {
         Add("learner", member.id, State::kNeedsAttention,
             absl::StrCat(name, " is a learner: it has no vote yet."),
             HasFile() ? "It gets one when it has caught up, and the others reach its peer port."
-                      : WithQuorum(absl::StrCat("When it has caught up: `kvctl member promote ",
+                      : WithQuorum(absl::StrCat("When it has caught up, run `kvctl member promote ",
                                                 base::HexId(member.id), "`.")));
       }
     }
@@ -288,7 +288,7 @@ class Judgement {
       return Add("memberNotStarted", member.id, State::kNeedsAttention,
                  absl::StrCat("Member ", name, " was added and has never started."),
                  absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
-                              can_remove ? absl::StrCat(", or `kvctl member remove ", name, "`.") : "."));
+                              can_remove ? absl::StrCat(", or run `kvctl member remove ", name, "`.") : "."));
     }
     // A member publishes its client URLs at its first start in an epoch.
     const std::string silence =
@@ -299,7 +299,7 @@ class Judgement {
             : absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error);
     if (member.is_read_replica) {
       return Add("readReplicaUnreachable", member.id, State::kNeedsAttention, "The read replica " + silence,
-                 WithQuorum(absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ",
+                 WithQuorum(absl::StrCat("The voters do not need it. Start it, or run `kvctl member remove ",
                                          MemberWord(name, member.id), "`.")));
     }
     const std::string replace =
@@ -311,7 +311,7 @@ class Judgement {
         facts_.reports.contains(member.id)
             ? "It runs, and other members reach it. Check that its port for clients is open."
             : "Start it. If it exits again, its log says why." +
-                  WithQuorum(" If its machine is lost: " + replace, ""));
+                  WithQuorum(" If its machine is lost, run " + replace, ""));
   }
 
   static bool RespondsAsVoter(const MemberFacts& member) {

@@ -149,7 +149,7 @@ std::string DescribeChoices(const std::vector<const Timeline*>& choices) {
                     ShownEpoch(timeline->epoch), ", ");
     const std::vector<Range> ranges = RestorableRanges(*timeline);
     if (ranges.empty()) {
-      base::StrAppend(&text, "no complete base)");
+      base::StrAppend(&text, "no complete base backup)");
       continue;
     }
     const Mark& first = ranges.front().first;
