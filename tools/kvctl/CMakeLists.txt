@@ -94,6 +94,7 @@ target_sources(kvctl_lib PRIVATE
   undo/change_summary.cc
   undo/deletion.cc
   undo/deletion_series.cc
+  undo/exact_plan.cc
   undo/file_source.cc
   undo/history_command.cc
   undo/journal.cc

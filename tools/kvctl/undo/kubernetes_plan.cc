@@ -54,8 +54,8 @@ Node DecodeOrEmpty(std::string_view value) {
 
 class KubernetesPlanner {
  public:
-  KubernetesPlanner(LiveObjects& live, const PlanOptions& options, Plan& plan)
-      : live_(live), options_(options), plan_(plan), facts_(plan.items.size()) {}
+  KubernetesPlanner(LiveObjects& live, const Selection& selection, const PlanOptions& options, Plan& plan)
+      : live_(live), selection_(selection), options_(options), plan_(plan), facts_(plan.items.size()) {}
 
   absl::Status Run() {
     for (size_t i = 0; i < facts_.size(); ++i) {
@@ -98,6 +98,11 @@ class KubernetesPlanner {
     return last_object_.second;
   }
 
+  // Whether all objects of this control plane go back together. They then agree with each other as they did in that state.
+  bool RewindsAll(const Place& place) const {
+    return options_.exact && place.root.starts_with(selection_.key());
+  }
+
   // A controller keeps the Endpoints of a Service with a selector.
   bool IsKeptEndpoints(const Place& place) {
     if (place.resource != "services/endpoints") return false;
@@ -122,16 +127,22 @@ class KubernetesPlanner {
                  {}};
     if (!metadata["uid"].text.empty()) by_uid_[metadata["uid"].text] = i;
     if (item.action == Action::kEqual || item.action == Action::kDiffers) return absl::OkStatus();
-    if (!options_.include_generated && (IsGenerated(place, object) || IsKeptEndpoints(place))) {
+    const bool was_being_deleted = metadata["deletionTimestamp"].type == Node::Type::kText;
+    if (options_.exact) {
+      item.is_short_lived = was_being_deleted || IsGenerated(place, object);
+    } else if (!options_.include_generated && (IsGenerated(place, object) || IsKeptEndpoints(place))) {
       item.action = Action::kGenerated;
       item.note.clear();
-    }
-    if (item.writes() && metadata["deletionTimestamp"].type == Node::Type::kText)
+    } else if (item.writes() && was_being_deleted) {
       item.action = Action::kWasBeingDeleted;
-    if (item.writes())
+    }
+    if (item.writes() && RewindsAll(place)) {
+      CheckDecodable(place, *value, object, live_, options_, item);
+    } else if (item.writes()) {
       CheckObject(
           place, *value, object, live_, options_, [this](const std::string& key) { return AfterPlan(key); },
           item);
+    }
     creates_owner_ |= item.action == Action::kCreate && RankOf(place, true) > Rank::kOther &&
                       RankOf(place, true) < Rank::kUnreadable;
     return absl::OkStatus();
@@ -191,6 +202,8 @@ class KubernetesPlanner {
     Owner best = owners.empty() ? Owner::kStayed : Owner::kLeftOut;
     if (facts_[i].is_unreadable && (creates_owner_ || is_claim)) best = Owner::kWasDeleted;
     for (const Node& reference : owners) best = std::max(best, StateOfOwner(place, reference));
+    // In a store without an API server, no garbage collector has seen a deletion.
+    if (RewindsAll(place) && (best != Owner::kWasDeleted || !live_.HasApiServer(place))) return;
     if (best == Owner::kLeftOut) item.action = Action::kOwnerGone;
     if (best == Owner::kMissing)
       LeaveOut(options_, Action::kOwnerMissing,
@@ -254,6 +267,7 @@ class KubernetesPlanner {
   }
 
   LiveObjects& live_;
+  const Selection& selection_;
   const PlanOptions& options_;
   Plan& plan_;
   std::vector<Facts> facts_;              // of each item
@@ -302,7 +316,7 @@ absl::Status AdaptToKubernetes(LiveObjects& live, const Selection& selection, co
   if (selection.is_namespace()) {
     if (absl::Status possible = CheckNamespace(selection, plan); !possible.ok()) return possible;
   }
-  return KubernetesPlanner(live, options, plan).Run();
+  return KubernetesPlanner(live, selection, options, plan).Run();
 }
 
 }  // namespace kvd::ctl::undo

@@ -82,9 +82,15 @@ void CheckObject(const Place& place, std::string_view value, const Node& object,
       LeaveOut(options, Action::kUndecodable,
                "its definition no longer has " + Printable(object["apiVersion"].text), item);
   }
+  CheckDecodable(place, value, object, live, options, item);
+}
+
+void CheckDecodable(const Place& place, std::string_view value, const Node& object, LiveObjects& live,
+                    const PlanOptions& options, Item& item) {
   LeaveOut(options, Action::kUndecodable,
-           is_unreadable && value.starts_with(k8s::kProtobufMagic) ? "it is damaged"
-                                                                   : live.WhyUndecodable(place, value),
+           object.children.empty() && value.starts_with(k8s::kProtobufMagic)
+               ? "it is damaged"
+               : live.WhyUndecodable(place, value),
            item);
 }
 

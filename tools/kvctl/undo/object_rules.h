@@ -8,7 +8,7 @@
 
 namespace kvd::ctl::undo {
 
-// In both functions, `object` is empty if the value cannot be decoded.
+// In these functions, `object` is empty if the value cannot be decoded.
 // Whether Kubernetes makes the object again by itself.
 bool IsGenerated(const Place& place, const Node& object);
 
@@ -16,5 +16,9 @@ bool IsGenerated(const Place& place, const Node& object);
 void CheckObject(const Place& place, std::string_view value, const Node& object, LiveObjects& live,
                  const PlanOptions& options,
                  absl::FunctionRef<std::optional<Node>(const std::string&)> after_plan, Item& item);
+
+// The one check of CheckObject that does not depend on other objects: whether the API server can read the value.
+void CheckDecodable(const Place& place, std::string_view value, const Node& object, LiveObjects& live,
+                    const PlanOptions& options, Item& item);
 
 }  // namespace kvd::ctl::undo

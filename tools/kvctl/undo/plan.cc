@@ -9,6 +9,7 @@
 #include "common/kubernetes/object.h"
 #include "kubernetes/replace.h"
 #include "output/tree.h"
+#include "undo/exact_plan.h"
 #include "undo/kubernetes_plan.h"
 
 namespace kvd::ctl::undo {
@@ -31,6 +32,8 @@ void CompareObjects(std::string_view now, std::string_view then, const PlanOptio
   const std::optional<Node> live = k8s::DecodeObject(now, k8s::Extent::kHead),
                             earlier = k8s::DecodeObject(then, k8s::Extent::kHead);
   item.is_being_deleted = k8s::IsBeingDeleted(now);
+  item.is_replaced = live && earlier && (*live)["metadata"]["uid"] != (*earlier)["metadata"]["uid"];
+  if (options.exact) return;
   if ((item.is_object || k8s::IsEncrypted(now)) && (!live || !earlier)) {
     const bool has_status =
         item.key.find("/secrets/") == std::string::npos && item.key.find("/configmaps/") == std::string::npos;
@@ -40,7 +43,6 @@ void CompareObjects(std::string_view now, std::string_view then, const PlanOptio
     if (has_status) LeaveOut(options, Action::kUnmergeable, "it is encrypted or unreadable", item);
   }
   if (!live || !earlier || now == then) return;
-  item.is_replaced = (*live)["metadata"]["uid"] != (*earlier)["metadata"]["uid"];
   if (item.is_replaced) return LeaveOut(options, Action::kReplaced, "it has another UID", item);
   const absl::StatusOr<std::string> merged = k8s::Replace(now, then);
   if (!merged.ok())
@@ -54,14 +56,25 @@ absl::Status CompareItem(const Change& now, bool has_lease, const PlanOptions& o
   const absl::StatusOr<std::string> value = item.put.Value();
   if (!value.ok()) return value.status();
   item.revision_now = now.revision;
-  if (now.value == *value && (now.lease == item.put.lease || !has_lease)) {
+  // With --exact, a copy that would never expire does not pass for a key whose lease has gone.
+  const bool takes_any_lease = !has_lease && (!options.exact || now.lease != 0 || options.without_lease);
+  if (now.value == *value && (now.lease == item.put.lease || takes_any_lease)) {
     item.action = Action::kEqual;
     return absl::OkStatus();
   }
-  item.action = options.overwrite ? Action::kOverwrite : Action::kDiffers;
+  item.action = options.overwrite || options.exact ? Action::kOverwrite : Action::kDiffers;
   item.was_deleted = now.create_revision != item.put.create_revision;
   CompareObjects(now.value, *value, options, item);
   return absl::OkStatus();
+}
+
+// For a key that the earlier state lacks.
+Item LaterItem(const Change& now, Action action, bool is_object) {
+  return {.key = std::string(now.key),
+          .put = {.size = now.value.size(), .create_revision = now.create_revision},
+          .action = action,
+          .revision_now = now.revision,
+          .is_object = is_object};
 }
 
 }  // namespace
@@ -76,6 +89,9 @@ void DropLease(const PlanOptions& options, Item& item) {
   if (options.without_lease) {
     item.put.lease = 0;
     item.note = "without its lease, which has gone";
+  } else if (options.exact && item.revision_now != 0) {
+    item.action = Action::kDelete;
+    item.note = "its lease in that state has gone";
   } else {
     item.action = Action::kLeaseGone;
   }
@@ -99,13 +115,21 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
   const absl::StatusOr<LeaseExists> leases = AskLeases(cluster, plan.items);
   if (!leases.ok()) return leases.status();
   absl::Status compared;
+  std::vector<Item> later;
   const absl::Status read = cluster.Read(selection, 0, [&](const Change& now) {
+    ++plan.keys_now;
+    const bool stays =
+        options.exact && !options.include_generated && IsHeartbeat(live, selection, plan.items, now);
     const auto item = std::lower_bound(plan.items.begin(), plan.items.end(), now.key,
                                        [](const Item& a, std::string_view key) { return a.key < key; });
-    if (item == plan.items.end() || item->key != now.key) {
-      ++plan.newer_keys;
-    } else {
+    if (item != plan.items.end() && item->key == now.key) {
       compared.Update(CompareItem(now, leases->at(item->put.lease), options, *item));
+      if (stays && item->writes()) item->action = Action::kHeartbeat;
+    } else if (options.exact) {
+      later.push_back(
+          LaterItem(now, stays ? Action::kHeartbeat : Action::kDelete, live.IsObject(now.key, now.value)));
+    } else {
+      ++plan.newer_keys;
     }
   });
   compared.Update(read);
@@ -114,6 +138,8 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
     if (item.writes() && !leases->at(item.put.lease)) DropLease(options, item);
   }
   if (absl::Status adapted = AdaptToKubernetes(live, selection, options, plan); !adapted.ok()) return adapted;
+  if (!options.exact) return plan;
+  if (absl::Status added = AddDeletions(live, selection, std::move(later), plan); !added.ok()) return added;
   return plan;
 }
 

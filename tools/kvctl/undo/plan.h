@@ -20,10 +20,12 @@ namespace kvd::ctl::undo {
 enum class Action {
   kCreate,
   kOverwrite,
+  kDelete,
   kEqual,
   kDiffers,  // and stays so
   kLeaseGone,
   // For Kubernetes objects.
+  kHeartbeat,
   kGenerated,
   kWasBeingDeleted,
   kOwnerGone,
@@ -41,13 +43,14 @@ enum class Action {
 
 struct Item {
   std::string key;
-  StoredPut put;  // its lease is the one to write
+  StoredPut put;  // its lease is the one to write. Of a key that the earlier state lacks, it has no value
   Action action = Action::kCreate;
   int64_t revision_now = 0;       // of the key in the cluster; 0: it is missing
   bool is_object = false;         // of Kubernetes, whether or not it can be read
   bool was_deleted = false;       // the key in the cluster is a later one
   bool is_replaced = false;       // the object in the cluster has another UID
   bool is_being_deleted = false;  // that object
+  bool is_short_lived = false;    // Kubernetes may well delete it after it is written
   std::string merged = {};        // is written in place of the value of `put`, unless it is empty
   int64_t revision_written = 0;
   bool begins_family = true;  // false: it should be in one transaction with the item before it
@@ -55,10 +58,12 @@ struct Item {
 
   absl::StatusOr<std::string> Value() const { return merged.empty() ? put.Value() : merged; }
   bool writes() const { return action == Action::kCreate || action == Action::kOverwrite; }
+  bool changes() const { return writes() || action == Action::kDelete; }
 };
 
 struct PlanOptions {
   bool overwrite = false;
+  bool exact = false;  // each key gets the bytes of the earlier state, or is deleted. Only for a prefix
   bool without_lease = false;  // writes keys whose lease has gone
   bool include_generated = false;
   std::set<Action> forced;  // items with these are written all the same
@@ -68,7 +73,8 @@ struct PlanOptions {
 
 struct Plan {
   std::vector<Item> items;  // in the order in which they are written
-  int64_t newer_keys = 0;   // that the earlier state does not have; they stay
+  int64_t newer_keys = 0;   // that the earlier state does not have, and that stay
+  int64_t keys_now = 0;     // in the cluster
   std::vector<std::string> warnings;
   // Objects that a garbage collector which has seen their deletion may delete again, and a claim among them.
   size_t collectable = 0;
@@ -81,7 +87,7 @@ void LeaveOut(const PlanOptions& options, Action action, const std::string& why,
 void DropLease(const PlanOptions& options, Item& item);
 
 // Compares the state with the cluster. Errors: those of the cluster and of the journals; kFailedPrecondition for a
-// namespace that cannot be brought back in this way.
+// namespace or a prefix that cannot be brought back in this way.
 absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selection, State state,
                               const PlanOptions& options);
 

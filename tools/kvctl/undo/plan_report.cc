@@ -20,9 +20,12 @@ struct ActionText {
 constexpr ActionText kActionTexts[] = {
     {Action::kCreate, "create", "create"},
     {Action::kOverwrite, "overwrite", "overwrite"},
+    {Action::kDelete, "delete", "delete"},
     {Action::kEqual, "equal", "keep, unchanged"},
     {Action::kDiffers, "differs", "keep, changed since (--overwrite resets them)"},
     {Action::kLeaseGone, "leaseGone", "leave out, their lease has gone (--without-lease writes them)"},
+    {Action::kHeartbeat, "heartbeat",
+     "keep, they say who leads or is alive now (--include-generated resets them)"},
     {Action::kGenerated, "generated",
      "leave out, made again by Kubernetes (--include-generated writes them)"},
     {Action::kWasBeingDeleted, "wasBeingDeleted", "leave out, already being deleted in that state"},
@@ -84,12 +87,14 @@ size_t CountFailures(const Plan& plan) {
 
 void PrintPlan(const Plan& plan, size_t most, std::ostream& out) {
   for (const ActionText& text : kActionTexts) PrintGroup(plan, text, most, out);
-  if (plan.newer_keys > 0) out << "keep, not in that state: " << plan.newer_keys << "\n";
+  if (plan.newer_keys > 0)
+    out << "keep, not in that state: " << plan.newer_keys << " (--exact deletes them)\n";
 }
 
-void PrintOutcome(const Plan& plan, std::ostream& out) {
+void PrintOutcome(const Plan& plan, bool exact, std::ostream& out) {
   out << "created " << CountItems(plan, Action::kCreate) << ", overwritten "
       << CountItems(plan, Action::kOverwrite);
+  if (exact) out << ", deleted " << CountItems(plan, Action::kDelete);
   if (const size_t lost = CountItems(plan, Action::kLeaseGone); lost > 0)
     out << ", left out because their lease has gone " << lost;
   out << "\n";

@@ -19,7 +19,7 @@ size_t CountFailures(const Plan& plan);
 // The keys by their action, up to `most` of each, and all objects with a note.
 void PrintPlan(const Plan& plan, size_t most, std::ostream& out);
 // The number of written keys, and the keys that could not be written.
-void PrintOutcome(const Plan& plan, std::ostream& out);
+void PrintOutcome(const Plan& plan, bool exact, std::ostream& out);
 // The members "counts", "newerKeys" and "keys" of a JSON object.
 void PrintPlanAsJson(const Plan& plan, std::ostream& out);
 

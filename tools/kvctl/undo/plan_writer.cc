@@ -51,7 +51,7 @@ class Batches {
  public:
   explicit Batches(Plan& plan) {
     for (Item& item : plan.items) {
-      if (item.writes()) items_.push_back(&item);
+      if (item.changes()) items_.push_back(&item);
     }
   }
 
@@ -73,12 +73,12 @@ class Batches {
   }
 
  private:
-  // Ends with a whole family if it can.
+  // Ends with a whole family if it can. Deletions are not mixed with puts, which a limit may refuse.
   Batch Next(size_t begin) const {
     size_t end = begin + 1;
     for (size_t bytes = BytesOfItem(*items_[begin]); end < items_.size() && end - begin < most_keys_; ++end) {
       bytes += BytesOfItem(*items_[end]);
-      if (bytes > most_bytes_) break;
+      if (bytes > most_bytes_ || items_[end]->writes() != items_[begin]->writes()) break;
     }
     size_t family_end = end;
     while (family_end > begin && family_end < items_.size() && !items_[family_end]->begins_family)
@@ -118,6 +118,16 @@ void AddCompare(const std::string& key, Compare::CompareResult result, int64_t r
   compare.set_mod_revision(revision);
 }
 
+absl::Status AddPut(const Item& item, TxnRequest& txn) {
+  absl::StatusOr<std::string> value = item.Value();
+  if (!value.ok()) return value.status();
+  etcdserverpb::PutRequest& put = *txn.add_success()->mutable_request_put();
+  put.set_key(item.key);
+  put.set_value(*std::move(value));
+  put.set_lease(item.put.lease);
+  return absl::OkStatus();
+}
+
 class BatchWriter {
  public:
   BatchWriter(const LiveCluster& cluster, const PlanOptions& options)
@@ -127,9 +137,9 @@ class BatchWriter {
     while (true) {
       std::vector<Item*> items;
       std::copy_if(batch.begin(), batch.end(), std::back_inserter(items),
-                   [](const Item* item) { return item->writes(); });
+                   [](const Item* item) { return item->changes(); });
       if (items.empty()) return absl::OkStatus();
-      absl::Status sent = Send(items);
+      absl::Status sent = options_.exact ? SendExactly(items) : Send(items);
       if (!Says(sent, Error::kLeaseNotFound)) return sent;
       const absl::StatusOr<bool> found = DropLostLeases(items);
       if (!found.ok()) return found.status();
@@ -144,14 +154,9 @@ class BatchWriter {
     const bool nests = items.size() > 1;
     TxnRequest request;
     for (const Item* item : items) {
-      absl::StatusOr<std::string> value = item->Value();
-      if (!value.ok()) return value.status();
       TxnRequest& own = nests ? *request.add_success()->mutable_request_txn() : request;
       AddCompare(item->key, Compare::EQUAL, item->revision_now, own);
-      etcdserverpb::PutRequest& put = *own.add_success()->mutable_request_put();
-      put.set_key(item->key);
-      put.set_value(*std::move(value));
-      put.set_lease(item->put.lease);
+      if (absl::Status added = AddPut(*item, own); !added.ok()) return added;
     }
     TxnResponse response;
     if (absl::Status sent = SendTxn(cluster_.client(), request, &response); !sent.ok()) return sent;
@@ -164,6 +169,21 @@ class BatchWriter {
       if (absl::Status read = NoteConflict(*items[i]); !read.ok()) return read;
     }
     return absl::OkStatus();
+  }
+
+  absl::Status SendExactly(const std::vector<Item*>& items) {
+    TxnRequest request;
+    for (const Item* item : items) {
+      if (!item->writes()) {
+        request.add_success()->mutable_request_delete_range()->set_key(item->key);
+      } else if (absl::Status added = AddPut(*item, request); !added.ok()) {
+        return added;
+      }
+    }
+    TxnResponse response;
+    absl::Status sent = SendTxn(cluster_.client(), request, &response);
+    for (Item* item : items) item->revision_written = response.header().revision();
+    return sent;
   }
 
   // The key may have the wanted value, from an attempt whose response was lost.
@@ -182,7 +202,8 @@ class BatchWriter {
   absl::StatusOr<bool> DropLostLeases(const std::vector<Item*>& items) const {
     bool found = false;
     for (Item* item : items) {
-      const absl::StatusOr<bool> exists = item->put.lease == 0 ? true : cluster_.HasLease(item->put.lease);
+      const absl::StatusOr<bool> exists =
+          !item->writes() || item->put.lease == 0 ? true : cluster_.HasLease(item->put.lease);
       if (!exists.ok()) return exists.status();
       if (*exists) continue;
       found = true;
@@ -218,6 +239,19 @@ absl::Status CheckPermissions(const LiveCluster& cluster, Plan& plan) {
   return absl::PermissionDeniedError(base::StrCat(
       sent.message(),
       ": the user must be allowed to write all keys of the plan and of their leases; nothing was written"));
+}
+
+absl::Status CheckPermissions(const LiveCluster& cluster, const Selection& prefix) {
+  TxnRequest request;
+  AddCompare(prefix.key(), Compare::LESS, 0, request);
+  etcdserverpb::DeleteRangeRequest& never = *request.add_success()->mutable_request_delete_range();
+  never.set_key(prefix.key());
+  never.set_range_end(prefix.range_end());
+  TxnResponse response;
+  absl::Status sent = SendTxn(cluster.client(), request, &response);
+  if (!absl::IsPermissionDenied(sent)) return sent;
+  return absl::PermissionDeniedError(base::StrCat(sent.message(), ": the user must be allowed to write ",
+                                                  prefix.description(), "; nothing was written"));
 }
 
 absl::Status WritePlan(const LiveCluster& cluster, const PlanOptions& options, Plan& plan,

@@ -10,7 +10,7 @@ absl::Status AwaitControllers(const LiveCluster& cluster, const Selection& selec
                               Plan& plan) {
   std::map<std::string_view, Item*> present;
   for (Item& item : plan.items) {
-    if (item.writes() && item.is_object) present.emplace(item.key, &item);
+    if (item.writes() && item.is_object && !item.is_short_lived) present.emplace(item.key, &item);
   }
   const absl::Time begin = base::SteadyNow();
   absl::Time changed = begin;

@@ -17,6 +17,7 @@
 #include "server/recovery/replay/point_in_time.h"
 #include "undo/deletion.h"
 #include "undo/dependents.h"
+#include "undo/exact_plan.h"
 #include "undo/plan.h"
 #include "undo/plan_report.h"
 #include "undo/plan_writer.h"
@@ -30,9 +31,19 @@ namespace {
 constexpr size_t kShownKeys = 20;  // of each action, before the question
 constexpr absl::Duration kProgressLineEvery = absl::Seconds(2);
 
-constexpr char kRestartStep[] =
-    "Restart kube-controller-manager, for example with `pkill -f ^kube-controller-manager` on each "
-    "control-plane node";
+constexpr char kRestartStep[] = "Restart kube-controller-manager on each node of this control plane";
+
+std::string KeysText(size_t count) {
+  return base::StrCat(count, count == 1 ? " key" : " keys");
+}
+
+// "3, such as a, b, c".
+std::string CountAndExamples(const std::vector<std::string>& keys) {
+  std::string text = base::StrCat(keys.size(), ", such as ");
+  for (size_t i = 0; i < keys.size() && i < kShownKeys; ++i)
+    base::StrAppend(&text, i > 0 ? ", " : "", Printable(keys[i]));
+  return text;
+}
 
 class UndoCommand final : public Command {
  public:
@@ -45,6 +56,8 @@ class UndoCommand final : public Command {
                  "the state at this point in time, such as 2026-12-17T04:00Z; needs an archive");
     flags.Bool("before-delete", &before_delete_, "the state before the last deletion of these keys");
     flags.Bool("overwrite", &options_.overwrite, "also reset keys that exist and have changed since");
+    flags.Bool("exact", &options_.exact,
+               "make the prefix equal to that state: reset changed keys, and delete those created since");
     flags.Bool("without-lease", &options_.without_lease,
                "write keys whose lease has gone without one; they never expire");
     flags.Bool("include-generated", &options_.include_generated,
@@ -81,9 +94,11 @@ class UndoCommand final : public Command {
     AddAdvice(*plan);
     const bool as_json = session.options().write_out == "json";
     if (!as_json) Show(past, *plan, session.out());
+    if (as_json && options_.exact && !dry_run_) Show(past, *plan, session.err());
     for (const std::string& warning : plan->warnings) session.err() << "Warning: " << warning << "\n";
     if (!dry_run_) {
       if (Exit written = AskAndWrite(session, past.revision, *plan); !written.ok()) return written;
+      if (Exit unknown = CompareAtEnd(session, *plan); !unknown.ok()) return unknown;
       if (const absl::Status seen = AwaitControllers(*context.cluster, context.selection, settle_, *plan);
           !seen.ok())
         return Fail(kExitError, base::StrCat("the keys are written, but it is not known whether they stay: ",
@@ -94,9 +109,15 @@ class UndoCommand final : public Command {
     } else if (dry_run_) {
       session.out() << "nothing was written (--dry-run)\n";
     } else {
-      PrintOutcome(*plan, session.out());
+      PrintOutcome(*plan, options_.exact, session.out());
+      ShowEquality(past.revision, *plan, session.out());
     }
-    if (const size_t gone = CountItems(*plan, Action::kDeletedAgain); gone > 0) {
+    return dry_run_ ? Success() : ExitAfterWrites(past.revision, *plan);
+  }
+
+ private:
+  Exit ExitAfterWrites(int64_t revision, const Plan& plan) const {
+    if (const size_t gone = CountItems(plan, Action::kDeletedAgain); gone > 0) {
       return Fail(
           kExitError,
           base::StrCat(
@@ -107,15 +128,31 @@ class UndoCommand final : public Command {
                   : base::StrCat(
                         "The usual cause is that the garbage collector remembers their owners as deleted. ",
                         kRestartStep),
-              ". When they have gone, run the command with --to-revision ", past.revision,
+              ". When they have gone, run the command with --to-revision ", revision,
               " --controllers-restarted"));
     }
-    const size_t failures = dry_run_ ? 0 : CountFailures(*plan);
+    if (!disturbed_.others.empty()) {
+      return Fail(kExitError, base::StrCat("keys that other clients have changed since the plan was made: ",
+                                           CountAndExamples(disturbed_.others),
+                                           ". Stop these clients, and run the command again"));
+    }
+    const size_t failures = CountFailures(plan);
     return failures == 0 ? Success()
                          : Fail(kExitError, base::StrCat("keys that were not brought back: ", failures));
   }
 
- private:
+  Exit CheckExactFlags() const {
+    if (!options_.exact) return Success();
+    if (!flags_->Changed("prefix")) return Fail(kExitBadArgs, "--exact needs --prefix");
+    // A second run would take the deletions of the first one for the mistake.
+    if (before_delete_) {
+      return Fail(kExitBadArgs,
+                  "--exact needs --to-revision or --to-time. --before-delete --dry-run shows the revision");
+    }
+    const absl::Status valid = CheckExactPrefix(prefix_);
+    return valid.ok() ? Success() : Fail(kExitBadArgs, std::string(valid.message()));
+  }
+
   Exit CheckFlags(const std::string& format, const std::vector<std::string>& args) {
     if (!args.empty() && flags_->Changed("prefix")) {
       return Fail(
@@ -151,7 +188,7 @@ class UndoCommand final : public Command {
       return Fail(kExitBadFeature, base::StrCat("undo has no output format \"", format, "\""));
     }
     if (format == "json" && !yes_ && !dry_run_) return Fail(kExitBadArgs, "-w json needs --yes or --dry-run");
-    return Success();
+    return CheckExactFlags();
   }
 
   absl::Status FindPast(Ancestry& past) const {
@@ -173,7 +210,9 @@ class UndoCommand final : public Command {
   }
 
   void AddAdvice(Plan& plan) {
-    if (const absl::Status added = AddDependents(source_, options_, plan); !added.ok())
+    // The search reads the source a second time, and a whole control plane has no dependents outside.
+    if (const absl::Status added = options_.exact ? absl::OkStatus() : AddDependents(source_, options_, plan);
+        !added.ok())
       plan.warnings.push_back(
           base::StrCat("the dependents of these objects are not listed: ", added.message()));
     const Selection& selection = source_.context().selection;
@@ -201,13 +240,16 @@ class UndoCommand final : public Command {
     for (const std::string& warning : plan.warnings) warnings.Add(Node::Text("", warning));
     out << R"({"revision":)" << past.revision << R"(,"dryRun":)" << (dry_run_ ? "true" : "false")
         << R"(,"warnings":)" << ToJson(warnings) << ",";
+    if (revision_before_ > 0) out << R"("revisionBefore":)" << revision_before_ << ",";
     PrintPlanAsJson(plan, out);
     out << "}\n";
   }
 
-  Exit Ask(Session& session, size_t keys) const {
+  Exit Ask(Session& session, size_t keys, size_t deletions) const {
     if (yes_) return Success();
-    session.out() << "Write " << keys << (keys == 1 ? " key" : " keys") << "? [yes/no] " << std::flush;
+    session.out() << "Write " << KeysText(keys - deletions)
+                  << (deletions > 0 ? ", and delete " + KeysText(deletions) : "") << "? [yes/no] "
+                  << std::flush;
     std::string answer;
     base::ReadLine(session.in(), answer);
     absl::StripAsciiWhitespace(&answer);
@@ -233,16 +275,57 @@ class UndoCommand final : public Command {
     return Success();
   }
 
-  Exit AskAndWrite(Session& session, int64_t revision, Plan& plan) const {
+  // Before the first write, so that it is also known after an interruption. An empty prefix is no state to go back to.
+  Exit ShowWayBack(Session& session, const Plan& plan) {
+    if (plan.keys_now == 0) return Success();
+    const SourceContext& context = source_.context();
+    const absl::StatusOr<LiveCluster> now = LiveCluster::Ask(context.cluster->client(), context.selection);
+    if (!now.ok()) return Fail(kExitError, base::StrCat("nothing was written: ", now.status().message()));
+    revision_before_ = now->revision();
+    (session.options().write_out == "json" ? session.err() : session.out())
+        << "to take this back: kvctl undo --prefix " << Printable(base::ShellWord(prefix_))
+        << " --to-revision " << revision_before_ << " --exact" << std::endl;
+    return Success();
+  }
+
+  Exit CompareAtEnd(Session& session, Plan& plan) {
+    if (!options_.exact) return Success();
+    const SourceContext& context = source_.context();
+    absl::StatusOr<Disturbed> found = FindDisturbed(*context.cluster, context.selection, options_, plan);
+    if (!found.ok()) {
+      return Fail(kExitError, base::StrCat("the keys are written, but they could not be compared: ",
+                                           found.status().message()));
+    }
+    disturbed_ = *std::move(found);
+    if (disturbed_.objects.empty()) return Success();
+    plan.warnings.push_back("objects that Kubernetes or its clients have changed since the plan was made: " +
+                            CountAndExamples(disturbed_.objects));
+    session.err() << "Warning: " << plan.warnings.back() << "\n";
+    return Success();
+  }
+
+  void ShowEquality(int64_t revision, const Plan& plan, std::ostream& out) const {
+    if (!options_.exact || CountFailures(plan) > 0 || !disturbed_.objects.empty() ||
+        !disturbed_.others.empty())
+      return;
+    const size_t keys = CountItems(plan, Action::kCreate) + CountItems(plan, Action::kOverwrite) +
+                        CountItems(plan, Action::kEqual);
+    out << "compared: " << source_.context().selection.description() << " has " << KeysText(keys)
+        << ", as at revision " << revision << "\n";
+  }
+
+  Exit AskAndWrite(Session& session, int64_t revision, Plan& plan) {
     size_t keys = 0;
     uint64_t bytes = 0;
     for (const Item& item : plan.items) {
-      keys += item.writes() ? 1 : 0;
-      bytes += item.writes() ? item.put.size : 0;
+      keys += item.changes() ? 1 : 0;
+      bytes += item.changes() ? item.put.size : 0;
     }
     if (keys == 0) return Success();
     const LiveCluster& cluster = *source_.context().cluster;
-    if (absl::Status allowed = CheckPermissions(cluster, plan); !allowed.ok()) return ExitOf(allowed);
+    const absl::Status allowed = options_.exact ? CheckPermissions(cluster, source_.context().selection)
+                                                : CheckPermissions(cluster, plan);
+    if (!allowed.ok()) return ExitOf(allowed);
     if (!plan.collectable_claim.empty() && !restarted_) {
       return Fail(
           kExitError,
@@ -251,8 +334,9 @@ class UndoCommand final : public Command {
               Printable(plan.collectable_claim),
               ", and with it its volume. Restart kube-controller-manager, and add --controllers-restarted"));
     }
-    if (Exit refused = Ask(session, keys); !refused.ok()) return refused;
-    if (Exit failed = Recheck(session, plan); !failed.ok()) return failed;
+    if (Exit refused = Ask(session, keys, CountItems(plan, Action::kDelete)); !refused.ok()) return refused;
+    if (Exit failed = options_.exact ? ShowWayBack(session, plan) : Recheck(session, plan); !failed.ok())
+      return failed;
     Progress progress(session.terminal(), "writing", bytes);
     size_t done = 0;
     absl::Time shown = base::SteadyNow();
@@ -282,6 +366,8 @@ class UndoCommand final : public Command {
   bool restarted_ = false;
   std::vector<std::string> forced_;
   absl::Duration settle_ = absl::Seconds(5);
+  int64_t revision_before_ = 0;  // of the cluster, before the first write of --exact; 0: none
+  Disturbed disturbed_;
 };
 
 }  // namespace

@@ -1,0 +1,120 @@
+#include "undo/exact_plan.h"
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <utility>
+
+#include "base/strings.h"
+#include "common/formats/write_limit.h"
+#include "output/tree.h"
+
+namespace kvd::ctl::undo {
+namespace {
+
+absl::Status CheckOneDirectory(const std::string& prefix, const std::vector<Item>& items) {
+  if (prefix.ends_with('/')) return absl::OkStatus();
+  std::string_view first;
+  for (const Item& item : items) {
+    const size_t slash = item.key.find('/', prefix.size());
+    if (slash == std::string::npos) continue;
+    const std::string_view directory = std::string_view(item.key).substr(0, slash + 1);
+    if (first.empty()) first = directory;
+    if (directory == first) continue;
+    return absl::FailedPreconditionError(base::StrCat(
+        "nothing was written: the prefix ", Printable(prefix), " covers both ", Printable(first), " and ",
+        Printable(directory), ". With --exact, choose one, and end the prefix with its slash"));
+  }
+  return absl::OkStatus();
+}
+
+bool HasResource(const LiveObjects& live, const Item& item, std::string_view resource) {
+  return item.is_object && live.PlaceOf(item.key).resource == resource;
+}
+
+void WarnOfLostClaims(const LiveObjects& live, Plan& plan) {
+  const auto lost = std::ranges::count_if(plan.items, [&](const Item& item) {
+    return (item.action == Action::kDelete || (item.writes() && item.is_replaced)) &&
+           HasResource(live, item, "persistentvolumeclaims");
+  });
+  if (lost == 0) return;
+  plan.warnings.push_back(base::StrCat("PersistentVolumeClaims that are deleted or replaced: ", lost,
+                                       ". A volume that was created after that state is deleted first, so "
+                                       "its disk stays. Kubernetes may erase an "
+                                       "older volume with the policy Delete"));
+}
+
+}  // namespace
+
+absl::Status CheckExactPrefix(const std::string& prefix) {
+  if (prefix.starts_with("/_kvd/") || !WriteLimit::kPrefixKeys.starts_with(prefix)) return absl::OkStatus();
+  return absl::InvalidArgumentError(base::StrCat(
+      "--exact needs a longer prefix than \"", prefix,
+      "\", which covers the keys of all tenants or kvd's own. To put the whole cluster back, see "
+      "docs/recovery.md"));
+}
+
+bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std::vector<Item>& state,
+                 const Change& now) {
+  if (now.key.find("leases/") == std::string_view::npos || !live.IsObject(now.key, now.value)) return false;
+  const Place place = live.PlaceOf(now.key);
+  // A mirror copies this key without its lease, and nobody would ever delete that copy.
+  if (place.resource == "masterleases") return now.lease != 0;
+  if (place.resource != "leases") return false;
+  const std::string own_namespace = base::StrCat(place.root, "namespaces/", place.name_space);
+  return !selection.Contains(own_namespace) ||
+         std::ranges::binary_search(state, own_namespace, {}, &Item::key);
+}
+
+// Deletions come first, because a full prefix takes no puts. A volume goes before its claim, whose end would erase it. An
+// owner is older than its dependents, and goes before them, so that its controller does not make them again.
+absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, std::vector<Item> later,
+                          Plan& plan) {
+  std::ranges::stable_sort(later, {}, [](const Item& item) { return item.put.create_revision; });
+  std::stable_partition(later.begin(), later.end(),
+                        [&](const Item& item) { return HasResource(live, item, "persistentvolumes"); });
+  plan.items.insert(plan.items.begin(), std::make_move_iterator(later.begin()),
+                    std::make_move_iterator(later.end()));
+  std::stable_partition(plan.items.begin(), plan.items.end(),
+                        [](const Item& item) { return item.action == Action::kDelete; });
+  WarnOfLostClaims(live, plan);
+  return CheckOneDirectory(selection.key(), plan.items);
+}
+
+absl::StatusOr<Disturbed> FindDisturbed(const LiveCluster& cluster, const Selection& selection,
+                                        const PlanOptions& options, const Plan& plan) {
+  LiveObjects live(cluster, selection, options.etcd_prefix);
+  std::map<std::string_view, const Item*> unseen;
+  for (const Item& item : plan.items) {
+    live.NoteRoot(item.key);
+    if (item.action != Action::kDelete) unseen.emplace(item.key, &item);
+  }
+  Disturbed disturbed;
+  const auto note = [&](std::string_view key, bool is_object) {
+    const std::string resource = is_object ? live.PlaceOf(key).resource : "";
+    if (resource != "leases" && resource != "masterleases" && resource != "events")
+      (is_object ? disturbed.objects : disturbed.others).emplace_back(key);
+  };
+  const auto should_be_there = [](const Item& item) {
+    return item.writes() || item.action == Action::kEqual;
+  };
+  absl::Status compared = live.status();
+  compared.Update(cluster.Read(selection, 0, [&](const Change& now) {
+    const auto entry = unseen.extract(now.key);
+    if (!entry) return note(now.key, live.IsObject(now.key, now.value));
+    const Item& item = *entry.mapped();
+    if (now.revision == (item.writes() ? item.revision_written : item.revision_now)) return;
+    if (!should_be_there(item)) return note(now.key, item.is_object);
+    const absl::StatusOr<std::string> value = item.Value();
+    compared.Update(value.status());
+    if (value.ok() && *value != now.value) note(now.key, item.is_object);
+  }));
+  if (!compared.ok()) return compared;
+  for (const auto& [key, item] : unseen) {
+    // A key with a lease may have expired, as it would have without the undo.
+    if (should_be_there(*item) && item->put.lease == 0) note(key, item->is_object);
+  }
+  return disturbed;
+}
+
+}  // namespace kvd::ctl::undo

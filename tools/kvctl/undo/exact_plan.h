@@ -1,0 +1,40 @@
+// The parts of a plan that only --exact has: the deletions, the guards for its prefix, and the comparison at its end.
+//
+// Thread-safety: functions of their arguments; those that take the cluster block.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "undo/live_objects.h"
+#include "undo/plan.h"
+
+namespace kvd::ctl::undo {
+
+// Errors: kInvalidArgument for a prefix that also has kvd's own keys, as an empty variable in a script would give.
+absl::Status CheckExactPrefix(const std::string& prefix);
+
+// Whether a key in the cluster says who leads or who is alive. A leader that finds an earlier holder in its Lease exits.
+// `state`: the items of the earlier state, in ascending order.
+bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std::vector<Item>& state,
+                 const Change& now);
+
+// Adds the keys that the earlier state lacks, and moves all deletions to the front of the plan. Errors:
+// kFailedPrecondition if the prefix ends within a name, and so covers several, as /tenant-a does /tenant-ab/.
+absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, std::vector<Item> later,
+                          Plan& plan);
+
+// The keys that others have created, changed or deleted since the plan was made.
+struct Disturbed {
+  std::vector<std::string>
+      objects;  // of Kubernetes, whose controllers react to an undo; without heartbeats and events
+  std::vector<std::string> others;
+};
+// For a plan that has been written. Errors: those of the cluster and of the journals.
+absl::StatusOr<Disturbed> FindDisturbed(const LiveCluster& cluster, const Selection& selection,
+                                        const PlanOptions& options, const Plan& plan);
+
+}  // namespace kvd::ctl::undo
