@@ -79,6 +79,11 @@ add_library(kvctl_lib STATIC
   status/support_bundle_command.cc
   status/tenant_problems.cc
   status/top_command.cc
+  tenant/tenant_add_command.cc
+  tenant/tenant_cost.cc
+  tenant/tenant_list_command.cc
+  tenant/tenant_remove_command.cc
+  tenant/tenants.cc
   undo/change_filter.cc
   undo/dependents.cc
   undo/live_objects.cc

@@ -18,49 +18,49 @@ namespace {
 std::vector<CommandEntry> AllCommands() {
   std::vector<CommandEntry> all;
   for (auto* group :
-       {&KvCommands,        &TxnCommands,        &WatchCommands,     &LeaseCommands,    &AlarmCommands,
-        &MemberCommands,    &MemberWalkCommands, &RepairCommands,    &LeaveCommands,    &FailoverCommands,
-        &MigrateCommands,   &LeaderCommands,     &DowngradeCommands, &SnapshotCommands, &BackupCommands,
-        &LockCommands,      &EndpointCommands,   &SupportCommands,   &TopCommands,      &UsageCommands,
-        &LimitCommands,     &CheckCommands,      &MirrorCommands,    &AuthCommands,     &UserCommands,
-        &RoleCommands,      &OldCommands,        &HistoryCommands,   &UndoCommands,     &VersionCommands,
-        &CompletionCommands}) {
+       {&KvCommands,      &TxnCommands,        &WatchCommands,      &LeaseCommands,        &AlarmCommands,
+        &MemberCommands,  &MemberWalkCommands, &RepairCommands,     &LeaveCommands,        &FailoverCommands,
+        &MigrateCommands, &LeaderCommands,     &DowngradeCommands,  &SnapshotCommands,     &BackupCommands,
+        &LockCommands,    &EndpointCommands,   &SupportCommands,    &TopCommands,          &UsageCommands,
+        &LimitCommands,   &TenantAddCommands,  &TenantListCommands, &TenantRemoveCommands, &CheckCommands,
+        &MirrorCommands,  &AuthCommands,       &UserCommands,       &RoleCommands,         &OldCommands,
+        &HistoryCommands, &UndoCommands,       &VersionCommands,    &CompletionCommands}) {
     for (CommandEntry& entry : group()) all.push_back(std::move(entry));
   }
   return all;
 }
 
 OutputKind KindOfOutput(std::string_view command) {
-  return OutputKindOf(
-      command, {{OutputKind::kReport,
-                 {"status", "top", "usage", "support-bundle", "member diff", "member leave", "limit set",
-                  "limit list", "limit remove", "set", "mk", "ls", "rm", "cluster-health"}},
-                {OutputKind::kOwnFormats, {"history", "undo", "backup list", "auth can"}},
-                {OutputKind::kEtcdText,
-                 {"compaction", "defrag", "snapshot save", "make-mirror", "check perf", "check datascale",
-                  "auth enable", "auth disable", "version", "completion"}},
-                {OutputKind::kEtcdFormats,
-                 {"put",
-                  "get",
-                  "del",
-                  "txn",
-                  "watch",
-                  "lock",
-                  "elect",
-                  "lease",
-                  "alarm",
-                  "endpoint",
-                  "downgrade",
-                  "user",
-                  "role",
-                  "auth status",
-                  "move-leader",
-                  "snapshot status",
-                  "member list",
-                  "member add",
-                  "member promote",
-                  "member update",
-                  "member remove"}}});
+  return OutputKindOf(command, {{OutputKind::kReport,
+                                 {"status", "top", "usage", "support-bundle", "member diff", "member leave",
+                                  "limit set", "limit list", "limit remove", "tenant add", "tenant list",
+                                  "set", "mk", "ls", "rm", "cluster-health"}},
+                                {OutputKind::kOwnFormats, {"history", "undo", "backup list", "auth can"}},
+                                {OutputKind::kEtcdText,
+                                 {"compaction", "defrag", "snapshot save", "make-mirror", "check perf",
+                                  "check datascale", "auth enable", "auth disable", "version", "completion"}},
+                                {OutputKind::kEtcdFormats,
+                                 {"put",
+                                  "get",
+                                  "del",
+                                  "txn",
+                                  "watch",
+                                  "lock",
+                                  "elect",
+                                  "lease",
+                                  "alarm",
+                                  "endpoint",
+                                  "downgrade",
+                                  "user",
+                                  "role",
+                                  "auth status",
+                                  "move-leader",
+                                  "snapshot status",
+                                  "member list",
+                                  "member add",
+                                  "member promote",
+                                  "member update",
+                                  "member remove"}}});
 }
 
 // The other commands count their arguments themselves, most of them with the texts of etcdctl.

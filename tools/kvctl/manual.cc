@@ -74,12 +74,14 @@ Manual::Group KeyPages() {
            "kvctl undo --prefix services/ --before-delete\n"
            "kvctl undo --namespace shop --before-delete --from file:///mnt/backup/kvd\n"
            "kvctl undo config --to-revision 42 --overwrite\n"
+           "kvctl undo --prefix /tenant-a/ --to-revision 42 --exact\n"
            "kvctl undo --prefix services/ --from backup.db --dry-run",
            "Choose the keys with KEY, `--prefix` or `--namespace`, and the state with `--before-delete`,\n"
            "`--to-revision` or `--to-time`. `--from` takes an archive or a backup file. The command shows "
            "its\n"
-           "plan and asks. It creates missing keys, deletes none, and can be run again after an "
-           "interruption."},
+           "plan and asks. It creates missing keys, and deletes keys only with `--exact`. You can run it "
+           "again\n"
+           "after an interruption."},
       }};
 }
 
@@ -201,6 +203,27 @@ Manual::Group SpacePages() {
       }};
 }
 
+Manual::Group TenantPages() {
+  return {
+      "Tenants",
+      {
+          {"tenant add",
+           "kvctl tenant add tenant-a --output /etc/kubernetes/pki\n"
+           "kvctl tenant add tenant-b --max-bytes 4GiB --writes-per-second 500",
+           "A tenant is a user and a role NAME, the role's permission for the prefix /NAME/, and a limit "
+           "for\n"
+           "that prefix. With a cluster file, the command also issues the tenant's certificate. stdout has "
+           "only\n"
+           "the flags for kube-apiserver. If you repeat the command, it adds what is missing, changes the\n"
+           "limits that you name, and issues a new certificate."},
+          {"tenant list", "kvctl tenant list"},
+          {"tenant remove", "kvctl tenant remove tenant-a",
+           "The command shows what it deletes, and asks. It refuses if the user, the role or the keys may "
+           "also\n"
+           "be somebody else's. You can run it again after an interruption."},
+      }};
+}
+
 Manual::Group UserPages() {
   return {"Users and roles",
           {
@@ -274,6 +297,7 @@ std::vector<Manual::Advice> KvctlAdvice() {
       {{"delete", "remove"}, "Did you mean \"del\"?"},
       {{"member delete", "member del", "member rm"}, "Did you mean \"member remove\"?"},
       {{"member ls"}, "Did you mean \"member list\"?"},
+      {{"tenant delete", "tenant del", "tenant rm"}, "Did you mean \"tenant remove\"?"},
       {{"user remove"}, "Did you mean \"user delete\"?"},
       {{"role remove"}, "Did you mean \"role delete\"?"},
       {{"options"}, "`kvctl --help` lists the flags of every command."},
@@ -301,6 +325,7 @@ const Manual& KvctlManual() {
                  MemberPages(),
                  BackupPages(),
                  SpacePages(),
+                 TenantPages(),
                  UserPages(),
                  OldPages(),
                  {"This program",

@@ -3,7 +3,6 @@
 #include <fstream>
 #include <map>
 
-#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/file_system.h"
 #include "base/hex.h"
@@ -15,6 +14,7 @@
 #include "base/url_parts.h"
 #include "base/user_file.h"
 #include "ca_rotation.h"
+#include "client_files.h"
 #include "command.h"
 #include "local_member.h"
 #include "new_member.h"
@@ -38,29 +38,6 @@ absl::Status MakeCas(ClusterFile& file) {
     ca->pem = *pem;
   }
   return absl::OkStatus();
-}
-
-// Takes paths with their texts. Whoever reads the old files must be able to read the new ones at all times, and a new key
-// does not fit the old certificate. So all files are ready, with their owners, before the first one is replaced.
-absl::Status ReplaceFiles(const std::vector<std::pair<std::string, std::string>>& files) {
-  base::FileSystem& fs = base::PosixFileSystem();
-  std::vector<std::string> targets;
-  absl::Status status;
-  for (const auto& [path, text] : files) {
-    const absl::StatusOr<std::string> target = base::FileToReplace(path);
-    status.Update(target.status());
-    if (!status.ok()) break;
-    targets.push_back(*target);
-    const std::string next = *target + ".next";
-    status = base::WriteFileAtomically(fs, next, text);
-    if (status.ok()) status = base::CopyOwnerAndMode(*target, next);
-  }
-  for (const std::string& target : targets) {
-    if (status.ok()) status = fs.Rename(target + ".next", target);
-    if (status.ok()) status = fs.SyncDir(std::filesystem::absolute(target).parent_path());
-    if (!status.ok()) fs.Remove(target + ".next").IgnoreError();
-  }
-  return status;
 }
 
 Node ListedMembers(const ClusterFile& file) {
@@ -230,7 +207,7 @@ class ClusterFileCommand final : public Command {
     if (std::error_code missing; std::filesystem::is_regular_file(output_, missing))
       std::filesystem::permissions(output_, std::filesystem::perms::others_all,
                                    std::filesystem::perm_options::remove, missing);
-    return ReplaceFiles({{output_, text}});
+    return ctl::ReplaceFiles({{output_, text}});
   }
 
   std::string path_ = server::kUsualClusterFile;
@@ -253,27 +230,13 @@ class ClientCommand final : public Command {
     if (lifetime_ < absl::Seconds(1)) return Fail(ctl::kExitBadArgs, "--lifetime must be at least 1s");
     absl::StatusOr<ClusterFile> file = ClusterFile::Read(path_);
     if (!file.ok()) return FailedWith(file.status());
-    file->client_ca.common_name = args[0];
-    file->client_ca.lifetime = absl::ToChronoSeconds(lifetime_);
-    const absl::StatusOr<net::PemKeyPair> pair = file->client_ca.Issue();
-    if (!pair.ok()) return FailedWith(pair.status());
-    base::FileSystem& fs = base::PosixFileSystem();
-    std::error_code ignored;
-    const std::string stem =
-        std::filesystem::absolute(base::JoinPath(directory_, "kvd-" + args[0]), ignored).lexically_normal();
-    absl::Status written = fs.CreateDirs(directory_);
-    if (written.ok()) {
-      written = ReplaceFiles({{stem + "-ca.pem", *file->client_ca.Cas()},
-                              {stem + ".key", pair->key},
-                              {stem + ".pem", pair->chain}});
-    }
-    if (!written.ok()) return FailedWith(written);
+    const absl::StatusOr<ctl::ClientFiles> files =
+        ctl::IssueClientFiles(file->client_ca, args[0], lifetime_, directory_);
+    if (!files.ok()) return FailedWith(files.status());
     const std::vector<server::Member> today = ctl::TodaysMembers(ctl::LocalMemberIfAny(path_, streams.err));
     const std::vector<std::string> servers = ctl::VoterEndpoints(today, *file);
-    streams.output->Set({ctl::TextsNode("endpoints", servers), Node::Text("caFile", stem + "-ca.pem"),
-                         Node::Text("certFile", stem + ".pem"), Node::Text("keyFile", stem + ".key")});
-    streams.out << "--etcd-servers=" << absl::StrJoin(servers, ",") << "\n--etcd-cafile=" << stem
-                << "-ca.pem\n--etcd-certfile=" << stem << ".pem\n--etcd-keyfile=" << stem << ".key\n";
+    streams.output->Set(ctl::ClientFields(servers, *files));
+    streams.out << ctl::ApiServerFlags(servers, *files);
     return Success();
   }
 
