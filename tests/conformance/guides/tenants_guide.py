@@ -85,12 +85,36 @@ def move(args, old, scratch):
         assert keys == ["/tenant-b/pods/early", "/tenant-b/pods/last", "/tenant-b/state"], keys
         assert new.run("kvctl get /tenant-b/pods/ --prefix --print-value-only").split() == ["1", "2"]
         assert new.run("kvctl get /tenant-b/state --hex") == old.run("kvctl get /tenant-b/state --hex")
-        old.follow("kvctl user delete", "tenant-b")
+        copy = old.script("$ kvctl snapshot save", "tenant-b", **{tenants.NEW_CLUSTER: new.urls[0]})
+        for typo, error in (("/tenant-b/x/", "there is nothing"), ("/tenant-/", "denied"), ("/tenant-b", "denied")):
+            done = old.attempt(copy.replace("--prefix /tenant-b/", f"--prefix {typo}"))
+            assert done.returncode == 1 and error in done.stderr, done
+        old.shows("$ kvctl tenant remove", "tenant-b", answer="yes")
         assert "tenant-b" not in old.run("kvctl limit list; kvctl user list; kvctl role list; kvctl get / --prefix --keys-only")
     testing.step("a tenant moves")
 
 
+def back_in_time(args, page, directory):
+    archive = f"{directory}/archive"
+    os.makedirs(archive)
+    with tenants.Host(args, page, directory, 1, f"--backup-to=file://{archive}", "--backup-sync-interval=1s") as host:
+        host.shows("$ kvctl tenant add")
+        host.shows("$ kvctl tenant list")
+        own, listing = host.kvctl_of("tenant-a"), "kvctl get /tenant-a/ --prefix"
+        host.run(f"{own} put /tenant-a/namespaces/shop 1; {own} put /tenant-a/secrets/shop/db 2")
+        archived = f"kvctl history /tenant-a/ --prefix --from {archive}"  # waits until the archive has the last write
+        wait_until("a base", lambda: host.attempt(archived).returncode == 0, 60, 0.2)
+        before, now = host.run(listing), host.run("date -u +%FT%T.%3NZ").strip()
+        host.run(f"kvctl put /other key; {archived}; {own} del /tenant-a/ --prefix")
+        host.run(f"{own} put /tenant-a/clusterrolebindings/intruder 3")
+        host.shows("$ kvctl undo", answer="yes", **{"2026-12-17T04:00Z": now, "/mnt/backup/kvd": archive})
+        assert host.run(listing) == before
+    testing.step("a tenant is added, and put back in time")
+
+
 def other_limits(host):
+    host.follow("kvctl limit set")
+    assert json.loads(host.run("kvctl tenant list -w json"))["tenants"][0]["maxBytes"] == 2 << 30
     assert host.follow("$ kvctl limit set") == "OK\nOK\n"
     limits = json.loads(host.run("kvctl limit list -w json"))["limits"]
     assert {limit.get("prefix") or limit["user"] for limit in limits if limit["writesPerSecond"] == 500} == {"/team1/", "alice"}
@@ -131,6 +155,7 @@ def main():
             recover(host)
             move(args, host, scratch)
             other_limits(host)
+        back_in_time(args, page, f"{scratch}/archived")
         small_disk(args, page, f"{scratch}/small")
     page.names_only("kvctl status")
     page.finish()

@@ -1,6 +1,7 @@
 """A cluster for several tenants on loopback, which is set up by the commands of docs/tenants.md."""
 import contextlib
 import os
+import re
 import ssl
 import subprocess
 import urllib.request
@@ -53,17 +54,22 @@ class Host(contextlib.ExitStack):
 
     def script(self, beginning, tenant="tenant-a", **fill):
         """The block of the page that begins so."""
-        return self.page.take_block(beginning, {
-            "tenant-a": tenant, "/etc/kubernetes/pki": self.pki,
-            "kvutl client": f"kvutl client --cluster-file {self.file}", **fill})
+        return self.page.take_block(beginning, {"tenant-a": tenant, "/etc/kubernetes/pki": self.pki, **fill})
 
     def follow(self, beginning, tenant="tenant-a", **fill):
         return self.run(self.script(beginning, tenant, **fill))
 
+    def shows(self, beginning, tenant="tenant-a", answer="", **fill):
+        """Runs a block of the page, and compares its output with the page's. `answer`: to a question."""
+        output = self.run(f"exec 2>&1 <<< '{answer}'\n" + self.script(beginning, tenant, **fill))
+        shown = re.sub(r"^\$ (.*\\\n)*.*\n", "", self.page.block(beginning), flags=re.MULTILINE)
+        shown = re.sub(r"\b412\b", "…", shown).replace("/etc/kubernetes/pki", self.pki).replace("tenant-a", tenant)
+        guide.expect_lines(beginning, shown.replace("9001", "…"), output)
+        return output
+
     def add(self, tenant, max_bytes):
         """Returns the flags of its API server."""
-        printed = self.follow("kvutl client", tenant, **{"1GiB": max_bytes}) + self.page.block("--etcd-prefix")
-        return [line.replace("tenant-a", tenant) for line in printed.splitlines() if line.startswith("--")]
+        return self.follow("$ kvctl tenant add", tenant, **{"1GiB": max_bytes}).split()
 
     def files(self, user):
         """Its CA, certificate and key."""
@@ -90,17 +96,12 @@ class Host(contextlib.ExitStack):
 
 
 def move(old, new, tenant, max_bytes, stop):
-    """"Move a tenant to another cluster", up to the start of its API server, whose flags it returns."""
+    """"Move a tenant to another cluster" with the shorter outage, up to the start of its API server, whose flags it returns."""
     flags = new.add(tenant, max_bytes)
     old.run(f"mkdir -p new; cp {' '.join(new.files(tenant))} new")
-    mirror = old.script("kvctl make-mirror", tenant, **{NEW_CLUSTER: new.urls[0]})
-    shell = f"cd {old.directory}; PATH={old.environment['PATH']} KVCTL_CLUSTER_FILE={old.file} exec {mirror}"
-    with Process(old.directory, "mirror", ["bash", "-c", shell]) as copy:
-        stop()
-        wait_until("both clusters have the same", lambda: copy.process.poll() is not None or
-                   old.follow("kvctl get", tenant) == new.follow("kvctl get", tenant), 120, 0.2)
-        assert copy.process.poll() is None, copy.log()
-    new.follow("kvctl del /tenant-a/events/", tenant)
+    old.shows("$ kvctl snapshot save", tenant, **{NEW_CLUSTER: new.urls[0]})
+    stop()
+    old.shows("$ kvctl snapshot save", tenant, **{NEW_CLUSTER: new.urls[0]})
     return flags
 
 

@@ -52,12 +52,14 @@ def enter_own_network(*addresses):
         subprocess.run(["ip", "address", "add", address + "/32", "dev", "lo"], check=True)
 
 
-def arguments(description, **choices):
+def arguments(description, seconds=None, **choices):
     """--impl, --bin-dir and the implementation that they name; `choices` are
-    arguments by place, each with the values that it takes."""
+    arguments by place, each with the values that it takes. `seconds`: the default of --seconds, if the test has a duration."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     for name, values in choices.items():
         parser.add_argument(name, choices=values)
+    if seconds is not None:
+        parser.add_argument("--seconds", type=int, default=seconds, help="how long the load lasts")
     parser.add_argument("--impl", choices=("kvd", "etcd"), default="kvd", help="which server to test")
     parser.add_argument("--bin-dir", default="build/release/bin", help="where kvd and the helpers of the tests are")
     parser.add_argument("--work-dir", default="build/release/tests", help="where a test may keep what it downloads")

@@ -211,7 +211,7 @@ def move(args, host, planes, scratch, programs):
     with tenants.Host(args, host.page, f"{scratch}/other", 1) as other:
         flags = tenants.move(host, other, "tenant-b", LIMIT, old.stop)
         new = planes["tenant-b"] = start_plane(scratch, programs, "tenant-b", flags)
-        host.follow("kvctl user delete", "tenant-b")
+        host.shows("$ kvctl tenant remove", "tenant-b", answer="yes")
         assert sorted(new.kubectl(*kinds).split()) == sorted(before.split()) and len(before.split()) > 50
         assert new.kubectl("get", "secret", "db", "-o", "jsonpath={.data.password}") == "aHVudGVyMg=="
         new.kubectl("label", "secret", "db", "moved=yes")

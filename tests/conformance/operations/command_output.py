@@ -112,6 +112,12 @@ def keys(cluster, ctl):
     ctl("limit set", "--for-user=ann", "--writes-per-second=5")
     assert [limit["writesPerSecond"] for limit in ctl("limit list")["limits"]] == [0, 5]
     ctl("limit remove", "/a/")
+    assert "--etcd-prefix=/t" in ctl("tenant add", "t")["flags"]
+    assert [tenant["name"] for tenant in ctl("tenant list")["tenants"]] == ["t"]
+    revision = ctl("set", "/t/k", "v")["revision"]
+    ctl("set", "/t/later", "v")
+    assert ctl("undo", "--prefix=/t/", f"--to-revision={revision}", "--exact", "--yes")["revisionBefore"] == revision + 1
+    assert ctl("tenant remove", "t", stdin="yes\n")["keys"] == 1 and "Remove the tenant t?" in ctl.stderr
     cluster.kvctl("user", "add", "ann:word", "--command-timeout=30s")
     assert not ctl("auth can", "ann", "get", "k", "--user=ann", stdin="word\n", codes=(7,))["allowed"]
     assert "Password" in ctl.stderr

@@ -1,5 +1,6 @@
 """`kvctl undo` of many keys from a large archive: prints its time and peak memory. Killed halfway and run again, it gives the
-same result. UNDO_KEYS (100,000) keys have values of UNDO_BYTES (10^9) in all, which do not compress."""
+same result. `--exact` is measured too. UNDO_KEYS (100,000) keys have values of UNDO_BYTES (10^9) in all, which do not
+compress."""
 import base64
 import glob
 import os
@@ -30,14 +31,14 @@ def count(keys):
     return int(keys.call("kv/range", **keys.interval("/data/"), count_only=True).get("count", 0))
 
 
-def check_all(keys):
-    """Each key has its value, and was written once."""
+def check_all(keys, once=True):
+    """Each key has its value. `once`: and was written only once."""
     assert count(keys) == KEYS
     for first in range(0, KEYS, BATCH):
         wanted = batch_from(first)
         found = keys.records("/data/", key=keys.interval(min(wanted))["key"], limit=len(wanted))
         assert {key: base64.b64decode(kv["value"]) for key, kv in found.items()} == wanted, first
-        assert all(kv["version"] == "1" for kv in found.values())
+        assert not once or all(kv["version"] == "1" for kv in found.values())
 
 
 def measure(directory, command):
@@ -100,6 +101,15 @@ def main():
         check_all(keys)
         assert not os.listdir(scratch)
         testing.step("the repeated command has given the same keys, and has left no files")
+
+        wanted = keys.revision()
+        keys.delete_prefix("/data/")
+        for first in range(0, KEYS, BATCH):  # every second key differs, and each of the others has a later one in its place
+            keys.put_all({key + "-later" * (i % 2): b"wrong" for i, key in enumerate(batch_from(first), first)})
+        keys.compact()
+        exact = [*(word for word in command if word != "--before-delete"), f"--to-revision={wanted}", "--exact"]
+        assert f"overwritten {KEYS - KEYS // 2}, deleted {KEYS // 2}" in measure(cluster.directory, exact)
+        check_all(keys, once=False)
 
 
 if __name__ == "__main__":
