@@ -32,9 +32,11 @@ health::MemberFacts ViewOfMember(const NodeCore& core, const ClusterView& view, 
   // Read replicas need not reach one another. The voters report one that is down.
   const bool is_out_of_sight = member.is_learner && view.IsLocalLearner();
   if (response == responses.end() && !is_connected && (has_asked_all || !is_out_of_sight)) return facts;
+  // Unless it names its leader, it is taken to follow the same one. That this member knows none says nothing about it.
+  const uint64_t leader = core.replica.driver().leader();
+  if (response == responses.end() && has_asked_all && leader == raft::kNoNode) return facts;
   etcdserverpb::StatusResponse& status = facts.status.emplace();
-  // Unless it names its leader, it is taken to follow the same one.
-  status.set_leader(core.replica.driver().leader());
+  status.set_leader(leader);
   if (response == responses.end()) {
     if (has_asked_all) facts.unread = "it is connected, but does not respond at its peer URL.";
     return facts;
