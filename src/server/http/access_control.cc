@@ -129,10 +129,12 @@ bool RefuseForeignPage(net::HttpCall& call, const AccessRules& rules, net::LogLi
   const std::string_view shown = std::string_view(page).substr(0, net::LogLimit::kMaxTextBytes);
   if (log_limit.Allow(call.executor().clock().Monotonic()))
     KVD_LOG(kWarn, "rejecting a request of a web page that --cors does not list", {"origin", shown});
-  RefuseAccess(call, kForbidden,
-               base::StrCat("web pages of the origin ", shown,
-                            " may not use this member. If you trust them, add that origin to --cors, "
-                            "exactly as shown\n"));
+  RefuseAccess(
+      call, kForbidden,
+      base::StrCat("web pages of the origin ", shown,
+                   " may not use this member. If you trust them, add that origin to --cors, "
+                   "exactly as shown. If that is the member's own page behind a proxy, let the proxy pass "
+                   "the header Host unchanged\n"));
   return true;
 }
 

@@ -2,6 +2,7 @@
 
 #include <google/protobuf/descriptor.h>
 
+#include <chrono>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "server/http/access_control.h"
 #include "server/http/gateway/arriving_messages.h"
 #include "server/http/gateway/go_json.h"
+#include "server/http/gateway/json_body.h"
 #include "server/http/gateway/json_calls.h"
 #include "server/http/gateway/json_request.h"
 #include "server/http/gateway/json_response.h"
@@ -131,6 +133,14 @@ void Gateway::Serve(std::shared_ptr<net::HttpCall> call) {
     }
     const base::Nanos now = call->executor().clock().Monotonic();
     if (*timeout < base::Nanos::max() - now) setup.deadline = now + *timeout;
+  }
+  if (const std::string_view text = request.Header(kProgressHeader); !text.empty() && path == "/v3/watch") {
+    const std::optional<base::Nanos> interval = net::ParseGrpcTimeout(text);
+    if (!interval || *interval < std::chrono::milliseconds(100) || *interval > std::chrono::minutes(1)) {
+      return RefuseJsonCall(setup, net::StatusCode::kInvalidArgument,
+                            base::StrCat("Kvd-Progress-Interval must be between 100m and 60S, not ", text));
+    }
+    setup.progress_interval = *interval;
   }
   if (body != nullptr) return StartArriving(binding, setup, std::move(body));
   const auto read = [&binding, call] {

@@ -254,7 +254,10 @@ void JsonBody::Send() {
   json_.shrink_to_fit();  // only its size is charged
   if (started_) return call_->WriteBody(std::exchange(json_, {}));
   started_ = true;
-  call_->StartBody(OkResponse(std::exchange(json_, {})));
+  net::HttpResponse response = OkResponse(std::exchange(json_, {}));
+  if (!call_->request().Header(kProgressHeader).empty())
+    response.headers.emplace_back("X-Accel-Buffering", "no");
+  call_->StartBody(std::move(response));
 }
 
 void JsonBody::End() {

@@ -28,6 +28,10 @@
 
 namespace kvd::server {
 
+// A browser cannot send progress requests while it reads a watch. With this header, which has the form of Grpc-Timeout, the
+// gateway sends them in its place, and asks proxies not to buffer the response.
+inline constexpr std::string_view kProgressHeader = "kvd-progress-interval";
+
 class JsonBody final : public std::enable_shared_from_this<JsonBody> {
  public:
   // kMessage: the body is one message. kLines: each message is an object {"result":...} on a line of its own.

@@ -22,6 +22,8 @@ namespace {
 
 // As of gRPC calls.
 constexpr uint64_t kMaxResponseBytes = INT32_MAX;
+// The encoded WatchRequest{progress_request: {}}.
+constexpr std::string_view kProgressRequest("\x1a\x00", 2);
 
 // The functions of net::CallContext for both kinds of calls. Call is net::UnaryCall::State or net::StreamCall.
 template <typename Call>
@@ -217,7 +219,8 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
                  std::shared_ptr<ArrivingMessages> arriving)
       : JsonCall(setup, JsonBody::Form::kLines),
         requests_(std::make_move_iterator(requests.begin()), std::make_move_iterator(requests.end())),
-        arriving_(std::move(arriving)) {}
+        arriving_(std::move(arriving)),
+        progress_interval_(setup.progress_interval) {}
 
   void Start() {
     size_t request_bytes = 0;
@@ -229,6 +232,7 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
     if (method_.kind == net::GrpcMethod::Kind::kBidi) {
       handler_ = method_.bidi(shared_from_this());
       Deliver();
+      if (progress_interval_.count() > 0) AskForProgressLater();
     } else {
       request_ = std::move(requests_.front());
       handler_ = method_.server_stream(request_, shared_from_this());
@@ -290,6 +294,16 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
     }
   }
 
+  void AskForProgressLater() {
+    executor().PostAfter(progress_interval_, [weak = weak_from_this()] {
+      const std::shared_ptr<JsonStreamCall> self = weak.lock();
+      if (self == nullptr || self->handler_ == nullptr) return;
+      if (self->requests_.empty()) self->requests_.emplace_back(kProgressRequest);
+      self->Deliver();
+      self->AskForProgressLater();
+    });
+  }
+
   void OnNext(ArrivingMessages::Next next) {
     if (!next.ok()) {
       return Finish(static_cast<net::StatusCode>(next.status().code()), std::string(next.status().message()));
@@ -306,7 +320,8 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
 
   // For the I/O thread.
   std::deque<std::string> requests_;
-  std::shared_ptr<ArrivingMessages> arriving_;   // null if no more requests follow
+  std::shared_ptr<ArrivingMessages> arriving_;  // null if no more requests follow
+  const base::Nanos progress_interval_;
   std::string request_;                          // of a method that takes only one
   std::shared_ptr<net::StreamHandler> handler_;  // null after OnClosed
   bool delivering_ = false;

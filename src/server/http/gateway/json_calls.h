@@ -29,7 +29,8 @@ struct JsonCallSetup {
   const net::GrpcMethod* method;
   const google::protobuf::Descriptor* response;  // the type of the answers
   base::Nanos deadline;                          // as in net::CallContext
-  std::string token = {};  // of a WebSocket; if set, it replaces the header Authorization
+  std::string token = {};            // of a WebSocket; if set, it replaces the header Authorization
+  base::Nanos progress_interval{0};  // of a watch with kProgressHeader (json_body.h); otherwise 0
 };
 
 // `request` is the encoded message.
