@@ -12,6 +12,7 @@ kvd_part(server member
     figure_relay.cc
     last_reclaim.cc
     lease_ends.cc
+    limits_relay.cc
     member_server.cc
     member_threads.cc
     memory_shares.cc

@@ -13,6 +13,7 @@
 #include "server/http/signposts.h"
 #include "server/http/ui/ui_pages.h"
 #include "server/member/figure_relay.h"
+#include "server/member/limits_relay.h"
 #include "server/member/memory_shares.h"
 #include "server/member/part_options.h"
 #include "server/node/peers/peer_link.h"
@@ -98,6 +99,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
     recent_load_ = std::make_unique<RecentLoad>(methods_, gate.maintenance().LogSyncs(), threads.periodic());
     RegisterUiPages(door_, [&load = *recent_load_] { return load.Json(); });
     RelayFigures(door_, peers, gate.cluster(), metrics, *recent_load_, threads.lists.first());
+    RelayLimits(door_, peers, gate, threads.lists.first());
   }
   v2_members_.Register(door_);
   v2_stats_.Register(door_);

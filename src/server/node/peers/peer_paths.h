@@ -17,6 +17,7 @@ inline constexpr std::string_view kProblems = "/members/problems";    // problem
 inline constexpr std::string_view kFiles = "/members/files";          // snapshot_transfer.h
 inline constexpr std::string_view kSuccessor = "/members/successor";  // failover.h
 inline constexpr std::string_view kFigures = "/members/figures";      // member/figure_relay.h
+inline constexpr std::string_view kLimits = "/members/limits";        // member/limits_relay.h
 inline constexpr std::string_view kLeave = "/members/leave";          // departure.h
 inline constexpr std::string_view kStay = "/members/stay";            // likewise
 inline constexpr std::string_view kHashKv = "/members/hashkv";
