@@ -324,9 +324,4 @@ bool IsOverloaded(const Status& status) {
   return ErrorOf(status) == Error::kTooManyRequests;
 }
 
-bool AsksToWait(Error error) {
-  return error == Error::kTooManyRequests || error == Error::kTooManyWrites ||
-         error == Error::kUserWritesTooMuch;
-}
-
 }  // namespace kvd::ctl

@@ -109,7 +109,5 @@ std::string ConnectionError(const Status& status);
 std::string ErrorText(const Status& status);
 // The member has more to do than it takes, and has refused the request. It may take the same request later.
 bool IsOverloaded(const Status& status);
-// The member is overloaded, or a limit of writes per second is reached. The request has had no effect, and passes later.
-bool AsksToWait(Error error);
 
 }  // namespace kvd::ctl

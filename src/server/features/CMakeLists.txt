@@ -8,7 +8,9 @@ kvd_part(server features
     limits/limit_keys.cc
     limits/limit_table.cc
     limits/space_rule.cc
+    limits/waiting_writes.cc
     limits/write_limits.cc
+    limits/write_rate.cc
     node_with_features.cc
     preferred_leader/leader_candidacy.cc
     preferred_leader/leader_choice.cc

@@ -4,18 +4,31 @@
 #include <functional>
 #include <utility>
 
+#include "base/memory_budget.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/replica/fence.h"
 #include "storage/store.h"
+#include "wal/wal.h"
 
 namespace kvd::server {
+namespace {
+
+// So little of the budget that the calls of others do not notice it. A write of the largest size always fits, with its copy.
+size_t MemoryOfWaitingWrites(const NodeOptions& options) {
+  // The responses that they reserve stay below what one connection may have unsent, so that its reads go on.
+  constexpr uint64_t kMostBytes = 24 << 20;
+  const uint64_t share = options.memory == nullptr ? kMostBytes : options.memory->limit() / 16;
+  return std::max<uint64_t>(std::min(kMostBytes, share), 4 * options.settings.max_request_bytes);
+}
+
+}  // namespace
 
 NodeWithFeatures::NodeWithFeatures(NodeOptions options, NodeExecutors executors, MemberDisk& disk,
                                    MemberDisk::State state, std::vector<Member> members, PeerNetwork& network,
                                    Events events)
     : Node(std::move(options), executors, disk, std::move(state), std::move(members), network,
            std::move(events)),
-      limits_(store(), executors.apply.clock()),
+      limits_(store(), executors.background, [this] { return MemoryOfWaitingWrites(core_.options); }),
       shared_settings_(core_, voter_reports()),
       archive_handover_(core_, {shared_settings_, voter_reports(), service(), problems(), handover()}),
       joins_(core_.options.initial_members, cluster(), network, core_.access, Node::members(), failover(),

@@ -43,7 +43,10 @@ class NodeWithFeatures final : public Node {
   LeaderHealth HealthForPriority();
 
   void LoadFeatures() override { limits_.Load(); }
-  void WithdrawFeatures() override { preferred_leader_.Withdraw(); }
+  void WithdrawFeatures() override {
+    preferred_leader_.Withdraw();
+    limits_.StopWaiting();
+  }
   void DescribeFeatures(kvdpb::Details& details) const override {
     *details.mutable_duties() = shared_settings_.Own();
   }

@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 
 #include "base/lent_thread.h"
 #include "base/protobuf_wire.h"
@@ -41,6 +42,25 @@ uint64_t GrowthOf(const RequestView& request) {
   if (request.put() != nullptr) return CostOf(*request.put());
   if (request.txn() != nullptr) return CostOf(*request.txn());
   return request.field() == RequestField::kLeaseGrant ? kLeaseBytes : 0;
+}
+
+// The call with its request, a copy of the request, and the memory that the service has reserved for the response.
+size_t MemoryWhileWaiting(const KeyGate& keys, const RequestView& request) {
+  constexpr size_t kCallBytes = 2048;
+  size_t response = 0;
+  if (const storage::TxnArgs* txn = request.txn()) {
+    const storage::RangeCost applied = keys.EstimateApply(*txn);
+    int64_t bytes = applied.bytes + applied.held_bytes;
+    for (const bool success : {true, false}) {
+      for (const storage::TxnOp& operation : txn->branch(success)) {
+        if (operation.range() != nullptr) bytes += keys.EstimateRange(*operation.range()).bytes;
+      }
+    }
+    response = static_cast<size_t>(bytes);
+  } else if (request.put()->prev_kv) {
+    response = keys.RecordBytes(request.put()->key);
+  }
+  return kCallBytes + 2 * request.bytes().size() + response;
 }
 
 bool IsAboutMember(const net::CallContext& call) {
@@ -315,16 +335,19 @@ void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, Appl
 }
 
 void Gate::ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done,
-                            Requester requester) {
+                            Requester requester, bool has_turn) {
   const bool is_full = !HasRoomFor(request);
   // A full store gets no further bytes, and its compactions may have been held back until now.
-  if (options_.compact_after_bytes > 0 && request.field() != RequestField::kCompaction)
+  if (options_.compact_after_bytes > 0 && request.field() != RequestField::kCompaction &&
+      (is_full || !has_turn))
     CompactIfDue(is_full ? options_.compact_after_bytes : request.bytes().size());
   // A write that a limit refuses raises no alarm. On a full disk, clients must learn that another member may have room.
   if (!is_full || !node_.space().disk_nearly_full()) {
     const auto shows = [&](const WriteLimit& limit) { return keys_.MaySee(caller, limit); };
-    if (std::optional<ApplyOutcome> refused = node_.limits().Admit(caller, request, shows, &done))
-      return done(*std::move(refused));
+    WriteLimits::Admission admission = node_.limits().Admit(caller, request, has_turn, shows, &done);
+    if (auto* const refused = std::get_if<ApplyOutcome>(&admission)) return done(std::move(*refused));
+    if (auto* const claim = std::get_if<RateClaim>(&admission))
+      return AwaitTurn(std::move(*claim), caller, request, std::move(done), requester);
   }
   if (is_full) {
     node_.space().RaiseAlarm();
@@ -333,6 +356,26 @@ void Gate::ProposePermitted(const Caller& caller, const RequestView& request, Ap
   // The store may wait for disk space, and the program that lends its thread may be the one that frees it.
   if (node_.space().disk_nearly_full()) base::LentThread::Decline();
   node_.replica().Propose(request, caller, std::move(done), requester);
+}
+
+void Gate::AwaitTurn(RateClaim claim, const Caller& caller, const RequestView& request, ApplyCallback done,
+                     Requester requester) {
+  auto resume = [this, caller, requester, field = request.field(), bytes = std::string(request.bytes()),
+                 done = std::move(done)](std::optional<ApplyOutcome> refusal) mutable {
+    if (refusal) return done(*std::move(refusal));
+    // This error tells the client that the write has had no effect, which the timeout of a proposal would not.
+    if (phase() == Phase::kOutOfService || LacksLeader()) return done(RefusedBeforeLog(Refusal()));
+    // Tokens, users and roles may have changed during the wait.
+    const Caller present = requester.call() == nullptr ? caller : CallerOf(*requester.call());
+    const RequestView copy = RequestView::FromClient(field, bytes);
+    if (const Error error = CheckBeforeLog(present, copy); error != Error::kOk)
+      return done(RefusedBeforeLog(error));
+    ProposePermitted(present, copy, std::move(done), requester, /*has_turn=*/true);
+  };
+  const base::Nanos deadline =
+      requester.call() == nullptr ? base::Nanos::max() : requester.call()->deadline();
+  node_.limits().Wait(std::move(claim), MemoryWhileWaiting(keys_, request), deadline, requester,
+                      std::move(resume));
 }
 
 void Gate::LinearizableRead(absl::AnyInvocable<void(Error)> done) {

@@ -47,6 +47,7 @@ class CallContext;
 namespace kvd::server {
 
 class NodeWithFeatures;
+struct RateClaim;
 
 struct GateOptions {
   // Clients without a token are the users that their certificates name (--client-cert-auth).
@@ -117,9 +118,9 @@ class Gate {
   // Puts a request into the log, in the name of the caller. A request without the permission has no effect, not
   // even on an alarm or a limit. This member may be behind, so it refuses that only after a LinearizableRead,
   // unless many bytes of such requests wait already. Every member checks the permission again when it applies
-  // the entry (replica/permission.h). Errors:
+  // the entry (replica/permission.h). A write above the rate of a limit first waits for its turn. Errors:
   // kNoSpace, kRequestTooLarge, kTooManyRequests, kStopped, the kTimeout family, the errors of
-  // WriteLimits::Admit, and every error of a permission check or of applying the entry.
+  // WriteLimits::Admit and Wait, and every error of a permission check or of applying the entry.
   // With kCanceled, the requester has left before a leader had the request.
   void Propose(const Caller& caller, const RequestView& request, ApplyCallback done,
                Requester requester = {});
@@ -179,7 +180,9 @@ class Gate {
   void ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done,
                       Requester requester);
   void ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done,
-                        Requester requester);
+                        Requester requester, bool has_turn = false);
+  void AwaitTurn(RateClaim claim, const Caller& caller, const RequestView& request, ApplyCallback done,
+                 Requester requester);
   bool HasRoomFor(const RequestView& request) const;
   void CompactIfDue(size_t bytes);
 

@@ -93,7 +93,8 @@ class LimitListCommand final : public Command {
     if (!measured.ok() && !stored.ok()) return FailedCall(stored);
     if (!measured.ok() && measured.code() != Code::kUnimplemented) return FailedCall(measured);
     for (const kvdpb::LimitUse& use : response.limits()) {
-      const WriteLimit limit{use.prefix(), use.user(), use.max_bytes(), use.writes_per_second()};
+      const WriteLimit limit{use.prefix(), use.user(), use.max_bytes(), use.writes_per_second(),
+                             use.bytes_per_second()};
       uses_[KeyOf(limit)] = use;
       if (!stored.ok()) limits.push_back(limit);
     }

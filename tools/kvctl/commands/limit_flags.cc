@@ -27,7 +27,16 @@ constexpr LimitPart kLimitParts[] = {
      .is_size = false,
      .is_for_users = true,
      .tenant_default = 1000,
-     .help = "changed keys per second, in the whole cluster"},
+     .help = "changed keys per second, in the whole cluster; further writes wait"},
+    {.value = &WriteLimit::bytes_per_second,
+     .flag = "bytes-per-second",
+     .field = "bytesPerSecond",
+     .column = "max bytes/s",
+     .is_size = true,
+     .is_for_users = true,
+     .tenant_default = int64_t{1} << 20,
+     .help = "size of the keys and values that are put per second, in the whole cluster; further writes "
+             "wait: 1MiB"},
 };
 
 }  // namespace
@@ -92,6 +101,10 @@ bool LimitFlags::has_any() const {
 bool LimitFlags::has_all() const {
   return std::ranges::all_of(
       kLimitParts, [this](const LimitPart& part) { return !Applies(part) || flags_->Changed(part.flag); });
+}
+
+bool LimitFlags::may_replace() const {
+  return flags_->Changed("writes-per-second") && (for_user_ || flags_->Changed("max-bytes"));
 }
 
 std::string LimitFlags::Names() const {

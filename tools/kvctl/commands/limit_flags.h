@@ -47,7 +47,9 @@ class LimitFlags {
   bool has_any() const;
   // Whether no part is left that would keep its stored value.
   bool has_all() const;
-  // The flags that has_all() asks for: "--max-bytes, --writes-per-second".
+  // Whether the flags may replace a limit that the user cannot read. An omitted --bytes-per-second then means no limit.
+  bool may_replace() const;
+  // The flags that has_all() asks for: "--max-bytes, --writes-per-second, --bytes-per-second".
   std::string Names() const;
   // Sets the parts whose flags were given.
   void ApplyTo(WriteLimit& limit) const;

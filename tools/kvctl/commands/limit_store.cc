@@ -27,6 +27,7 @@ Exit TakeStoredLimit(Client& client, const LimitFlags& flags, WriteLimit& limit,
   etcdserverpb::RangeResponse response;
   const Status status = client.Call(request, &response, Retry::kRead);
   if (status.code() == Code::kPermissionDenied) {
+    if (flags.may_replace()) return Success();
     return Fail(
         kExitError,
         base::StrCat(ErrorText(status), "\nA user who may write this limit but not read it must give all of ",

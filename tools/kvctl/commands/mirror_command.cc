@@ -30,7 +30,6 @@ constexpr size_t kTxnBytes = size_t{1} << 20;  // members take requests of up to
 constexpr base::Nanos kReportEvery = std::chrono::seconds(30);
 constexpr int64_t kProbeLeaseSeconds = 60;
 constexpr absl::Duration kRetryEvery = absl::Seconds(1);
-constexpr absl::Duration kWaitAtLimit = absl::Milliseconds(100);
 
 // Prints how many keys were written every 30 seconds, as etcdctl does.
 class Reporter {
@@ -62,7 +61,7 @@ class Destination {
   Destination(Client& client, Session& session, Reporter& reporter, size_t max_ops)
       : client_(client), session_(session), reporter_(reporter), max_ops_(max_ops) {}
 
-  // Tries again while the destination does not respond or asks to wait, unless a write may have had an effect.
+  // Tries again while the destination does not respond or is overloaded, unless a write may have had an effect.
   Status Call(const Client::Message& request, Client::Message* response, Retry retry) {
     for (bool told = false;;) {
       Status status = client_.LogIn();
@@ -70,14 +69,9 @@ class Destination {
         status = client_.TransferWithoutLimit(request, response, retry);
         if (status.outcome_unknown()) return status;
       }
-      if (AsksToWait(ErrorOf(status))) {
-        if (!std::exchange(has_waited_, true))
-          session_.err() << "the destination limits the writes (" << ErrorText(status)
-                         << "): going on more slowly\n";
-        absl::SleepFor(kWaitAtLimit);
-        continue;
-      }
-      if (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded) return status;
+      if (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded &&
+          !IsOverloaded(status))
+        return status;
       if (!std::exchange(told, true))
         session_.err() << "the destination does not respond (" << ErrorText(status) << "): trying again\n";
       absl::SleepFor(kRetryEvery);
@@ -124,7 +118,6 @@ class Destination {
   const size_t max_ops_;
   etcdserverpb::TxnRequest txn_;
   size_t bytes_ = 0;
-  bool has_waited_ = false;
 };
 
 RangeRequest ListOf(const std::string& prefix) {

@@ -39,7 +39,7 @@ bool IsTooLarge(const absl::Status& status) {
 
 bool MayPass(const absl::Status& status) {
   return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
-         AsksToWait(ErrorFromText(base::FromAbsl(status.message())));
+         Says(status, Error::kTooManyRequests);
 }
 
 size_t BytesOfItem(const Item& item) {

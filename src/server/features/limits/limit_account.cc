@@ -20,12 +20,11 @@ constexpr double kNearFill = 0.8;
 
 }  // namespace
 
-LimitAccount::LimitAccount(WriteLimit limit, const storage::Store& store, base::Nanos now)
+LimitAccount::LimitAccount(WriteLimit limit, const storage::Store& store, std::shared_ptr<WriteRate> rate)
     : limit_(std::move(limit)),
       range_end_(base::PrefixRangeEnd(limit_.prefix)),
       store_(store),
-      left_(static_cast<double>(limit_.writes_per_second)),
-      counted_at_(now) {
+      rate_(std::move(rate)) {
   MeasureAgain();
 }
 
@@ -65,15 +64,9 @@ bool LimitAccount::HasAmpleSpace(const PutSizes& sizes, FreeSpace free) const {
          JudgeSpace(at_most, sizes, [] { return false; }) == SpaceVerdict::kFits;
 }
 
-std::optional<LimitAccount::Refusal> LimitAccount::CheckRate(base::Nanos now) {
-  if (limit_.writes_per_second == 0) return std::nullopt;
-  {
-    const base::MutexLock lock(mutex_);
-    Refill(now);
-    if (left_ - static_cast<double>(puts_under_way_) >= 1) return std::nullopt;
-  }
+LimitAccount::Refusal LimitAccount::RefuseForRate(std::string_view cause, base::Nanos now) {
   return Refuse({limit_.user.empty() ? Error::kTooManyWrites : Error::kUserWritesTooMuch,
-                 base::StrCat(Subject(), " may have ", limit_.writes_per_second, " writes per second"), ""},
+                 base::StrCat(DescribeRate(), ", and ", cause), ""},
                 now);
 }
 
@@ -90,6 +83,14 @@ std::optional<LimitAccount::Refusal> LimitAccount::CheckSpace(const PutSizes& si
 std::string LimitAccount::Subject() const {
   return base::StrCat(limit_.user.empty() ? "the prefix \"" : "the user \"",
                       absl::Utf8SafeCHexEscape(limit_.user), absl::CHexEscape(limit_.prefix), "\"");
+}
+
+std::string LimitAccount::DescribeRate() const {
+  std::string text = Subject() + " may have ";
+  if (limit_.writes_per_second > 0) base::StrAppend(&text, limit_.writes_per_second, " writes");
+  if (limit_.writes_per_second > 0 && limit_.bytes_per_second > 0) text += " and ";
+  if (limit_.bytes_per_second > 0) text += base::ExactBinarySize(limit_.bytes_per_second);
+  return text + " per second";
 }
 
 LimitAccount::Refusal LimitAccount::Describe(const PrefixSpace& space, bool by_history) const {
@@ -117,7 +118,7 @@ LimitAccount::Refusal LimitAccount::Refuse(Refusal refusal, base::Nanos now) {
 }
 
 void LimitAccount::Begin(const PutSizes& sizes) {
-  puts_under_way_ += sizes.puts;
+  if (rate_ != nullptr) rate_->Promise({sizes.puts, sizes.bytes});
   bytes_under_way_ += sizes.bytes;
   growth_under_way_ += sizes.growth;
 }
@@ -126,23 +127,11 @@ void LimitAccount::End(const PutSizes& sizes) {
   Begin({-sizes.puts, -sizes.bytes, -sizes.growth});
 }
 
-// Only a large transaction can take away more than the next second. So a member that applies old entries, for example after a
-// restart, does not refuse requests for long.
-void LimitAccount::Count(int64_t bytes, int64_t puts, int64_t largest, base::Nanos now) {
-  constexpr double kLongestPause = 60;  // seconds
+void LimitAccount::Count(int64_t bytes, WriteCost puts, WriteCost largest, base::Nanos now) {
   written_ += bytes;
-  const auto rate = static_cast<double>(limit_.writes_per_second);
-  const double debt = std::clamp(static_cast<double>(largest), rate, kLongestPause * rate);
+  if (rate_ != nullptr) rate_->Count(puts, largest, now);
   const base::MutexLock lock(mutex_);
-  puts_ += static_cast<uint64_t>(puts);
-  Refill(now);
-  left_ = std::max(left_ - static_cast<double>(puts), std::min(left_, -debt));
-}
-
-void LimitAccount::Refill(base::Nanos now) {
-  const auto rate = static_cast<double>(limit_.writes_per_second);
-  left_ = std::min(rate, left_ + rate * std::chrono::duration<double>(now - counted_at_).count());
-  counted_at_ = now;
+  puts_ += puts;
 }
 
 int64_t LimitAccount::Promised() {
@@ -156,6 +145,8 @@ kvdpb::LimitUse LimitAccount::Report(FreeSpace free, base::Nanos now) {
   use.set_user(limit_.user);
   use.set_max_bytes(limit_.max_bytes);
   use.set_writes_per_second(limit_.writes_per_second);
+  use.set_bytes_per_second(limit_.bytes_per_second);
+  use.set_waiting(rate_ == nullptr ? 0 : static_cast<uint32_t>(rate_->waiting()));
   use.set_bytes(space.live);
   use.set_old_bytes(space.history);
   if (limit_.max_bytes > 0) use.set_fill(std::max(FillOfKeys(space), FillOfHistory(space)));
@@ -165,11 +156,15 @@ kvdpb::LimitUse LimitAccount::Report(FreeSpace free, base::Nanos now) {
     use.set_reason(coming.limit + coming.use);
   }
   const base::MutexLock lock(mutex_);
-  use.set_puts(puts_);
+  use.set_puts(static_cast<uint64_t>(puts_.puts));
+  use.set_put_bytes(static_cast<uint64_t>(puts_.bytes));
   use.set_refusals(refusals_);
   if (now - kRecent < refused_at_) {
     use.set_state(kvdpb::LimitUse::REFUSING);
     if (use.reason().empty()) use.set_reason(last_reason_);
+  } else if (use.state() == kvdpb::LimitUse::OK && use.waiting() > 0) {
+    use.set_state(kvdpb::LimitUse::NEAR);
+    use.set_reason(DescribeRate() + ", so writes wait for their turn");
   }
   return use;
 }

@@ -5,8 +5,10 @@
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "absl/functional/function_ref.h"
 #include "base/clock.h"
@@ -14,6 +16,7 @@
 #include "common/errors/error.h"
 #include "common/formats/write_limit.h"
 #include "server/features/limits/space_rule.h"
+#include "server/features/limits/write_rate.h"
 
 namespace kvdpb {
 class LimitUse;
@@ -32,22 +35,24 @@ class LimitAccount {
     std::string use;    // continues that text; it can tell of keys that the client may not read
   };
 
-  LimitAccount(WriteLimit limit, const storage::Store& store, base::Nanos now);
+  // `rate` is null if the limit has no rate.
+  LimitAccount(WriteLimit limit, const storage::Store& store, std::shared_ptr<WriteRate> rate = nullptr);
 
   const WriteLimit& limit() const { return limit_; }
+  const std::shared_ptr<WriteRate>& rate() const { return rate_; }
 
   // Whether the puts are far from the limit of bytes. It does not ask the store, so `sizes` may be too large.
   bool HasAmpleSpace(const PutSizes& sizes, FreeSpace free) const;
-  // Both count and log a refusal. See JudgeSpace for `marks_deletions`.
-  std::optional<Refusal> CheckRate(base::Nanos now);
+  // Both count and log a refusal. `cause` says why the write cannot wait. See JudgeSpace for `marks_deletions`.
+  Refusal RefuseForRate(std::string_view cause, base::Nanos now);
   std::optional<Refusal> CheckSpace(const PutSizes& sizes, FreeSpace free,
                                     absl::FunctionRef<bool()> marks_deletions, base::Nanos now);
 
   // This member has proposed a request; the request has ended.
   void Begin(const PutSizes& sizes);
   void End(const PutSizes& sizes);
-  // Changes of any member were applied: `bytes` of records, and `puts`, up to `largest` of them by one transaction.
-  void Count(int64_t bytes, int64_t puts, int64_t largest, base::Nanos now);
+  // Changes of any member were applied: `bytes` of records, among them `puts`. One transaction has put `largest` at most.
+  void Count(int64_t bytes, WriteCost puts, WriteCost largest, base::Nanos now);
   // The store has changed without Count.
   void MeasureAgain() { Measure({}); }
 
@@ -59,15 +64,15 @@ class LimitAccount {
   PrefixSpace Measure(FreeSpace free);
   PrefixSpace WithPutsUnderWay(PrefixSpace space) const;
   std::string Subject() const;
+  std::string DescribeRate() const;
   Refusal Describe(const PrefixSpace& space, bool by_history) const;
   Refusal Refuse(Refusal refusal, base::Nanos now);
-  void Refill(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const WriteLimit limit_;
   const std::string range_end_;
   const storage::Store& store_;
+  const std::shared_ptr<WriteRate> rate_;
   // Of requests that this member has proposed and not applied.
-  std::atomic<int64_t> puts_under_way_{0};
   std::atomic<int64_t> bytes_under_way_{0};
   std::atomic<int64_t> growth_under_way_{0};
   // The live bytes are at most `live_base_ + written_`. With old revisions they are at most `total_base_ + written_`.
@@ -76,9 +81,7 @@ class LimitAccount {
   std::atomic<int64_t> total_base_{0};
 
   base::Mutex mutex_;
-  double left_ ABSL_GUARDED_BY(mutex_);  // writes that may begin now: those of a second at most
-  base::Nanos counted_at_ ABSL_GUARDED_BY(mutex_);
-  uint64_t puts_ ABSL_GUARDED_BY(mutex_) = 0;
+  WriteCost puts_ ABSL_GUARDED_BY(mutex_);
   uint64_t refusals_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string last_reason_ ABSL_GUARDED_BY(mutex_);
   base::Nanos refused_at_ ABSL_GUARDED_BY(mutex_) = base::Nanos::min();

@@ -111,18 +111,42 @@ class RequestMeasure {
   int lookups_;
 };
 
-bool MarksDeletion(const storage::PutArgs& put) {
-  constexpr int64_t kMostLines = 20'000;  // bounds the memory, and the time on an I/O thread
-  return k8s::IsBeingDeleted(put.value, kMostLines);
-}
-
-// Kubernetes changes one object in each transaction.
-bool MarksDeletion(const RequestView& request) {
-  if (request.put() != nullptr) return MarksDeletion(*request.put());
+// Null unless the request has the form in which Kubernetes changes one object.
+const storage::PutArgs* OnlyPutOf(const RequestView& request) {
+  if (request.put() != nullptr) return request.put();
   const storage::TxnArgs& txn = *request.txn();
   const auto only_reads = [](const storage::TxnOp& operation) { return operation.range() != nullptr; };
-  return txn.success.size() == 1 && txn.success[0].put() != nullptr &&
-         std::ranges::all_of(txn.failure, only_reads) && MarksDeletion(*txn.success[0].put());
+  return txn.success.size() == 1 && std::ranges::all_of(txn.failure, only_reads) ? txn.success[0].put()
+                                                                                 : nullptr;
+}
+
+bool MarksDeletion(const RequestView& request) {
+  constexpr int64_t kMostLines = 20'000;  // bounds the memory, and the time on an I/O thread
+  const storage::PutArgs* const put = OnlyPutOf(request);
+  return put != nullptr && k8s::IsBeingDeleted(put->value, kMostLines);
+}
+
+// A controller exits, and a node loses its pods, if its Lease object is not renewed within seconds.
+bool IsRenewal(const RequestView& request) {
+  const storage::PutArgs* const put = OnlyPutOf(request);
+  return put != nullptr &&
+         (put->key.find("/leases/") != std::string_view::npos || IsAddressOfApiServer(put->key));
+}
+
+bool MayHaveToWait(const ByAccount<PutSizes>& counted, base::Nanos now) {
+  return std::ranges::any_of(counted, [now](const auto& one) {
+    WriteRate* const rate = one.first->rate().get();
+    return rate != nullptr && (rate->waiting() > 0 || rate->Wait(now) > base::Nanos(0));
+  });
+}
+
+RateClaim ClaimOf(const RequestView& request, const ByAccount<PutSizes>& counted) {
+  RateClaim claim{.parts = {}, .is_renewal = IsRenewal(request)};
+  for (const auto& [account, sizes] : counted) {
+    if (account->rate() != nullptr) claim.parts.push_back({account->rate(), {sizes.puts, sizes.bytes}});
+  }
+  std::ranges::sort(claim.parts, {}, [](const RateClaim::Part& part) { return part.rate->id(); });
+  return claim;
 }
 
 }  // namespace
@@ -160,15 +184,28 @@ void WriteLimits::Reload(const std::string& key) {
     limit = ParseLimit(key, kv.value());
   }
   keys_->SetStored(key, limit.has_value());
-  if (!limit) {
-    by_key_.erase(key);
-    return;
-  }
+  const auto known = by_key_.find(key);
+  const LimitAccount* const old = known == by_key_.end() ? nullptr : known->second.get();
   // A limit that has not changed keeps its counts.
-  std::shared_ptr<LimitAccount>& known = by_key_[key];
-  if (known == nullptr || known->limit() != *limit) {
-    known = std::make_shared<LimitAccount>(*std::move(limit), store_, clock_.Monotonic());
+  if (limit && old != nullptr && old->limit() == *limit) return;
+  std::shared_ptr<WriteRate> rate = RateOf(limit ? &*limit : nullptr, old);
+  if (limit) {
+    by_key_[key] = std::make_shared<LimitAccount>(*std::move(limit), store_, std::move(rate));
+  } else {
+    by_key_.erase(key);
   }
+}
+
+std::shared_ptr<WriteRate> WriteLimits::RateOf(const WriteLimit* limit, const LimitAccount* old) {
+  const WriteCost per_second =
+      limit == nullptr ? WriteCost() : WriteCost{limit->writes_per_second, limit->bytes_per_second};
+  const bool has_rate = per_second.puts > 0 || per_second.bytes > 0;
+  std::shared_ptr<WriteRate> rate = old == nullptr ? nullptr : old->rate();
+  if (rate == nullptr && !has_rate) return nullptr;
+  if (rate == nullptr) rate = std::make_shared<WriteRate>(++rates_);
+  rate->Set(per_second, clock_.Monotonic());
+  waiting_.Reconsider(*rate);
+  return has_rate ? rate : nullptr;
 }
 
 void WriteLimits::Publish() {
@@ -202,31 +239,32 @@ FreeSpace WriteLimits::MeasureFree() {
   return {capacity_ - size, promised_};
 }
 
-std::optional<ApplyOutcome> WriteLimits::Admit(const Caller& caller, const RequestView& request, Shows shows,
-                                               ApplyCallback* done) {
-  if (request.put() == nullptr && request.txn() == nullptr) return std::nullopt;
-  if (!MayPutLimit(request)) return AdmitWrites(caller, request, shows, done);
+WriteLimits::Admission WriteLimits::Admit(const Caller& caller, const RequestView& request, bool has_turn,
+                                          Shows shows, ApplyCallback* done) {
+  if (request.put() == nullptr && request.txn() == nullptr) return {};
+  if (!MayPutLimit(request)) return AdmitWrites(caller, request, has_turn, shows, done);
   std::optional<std::vector<std::string>> reserved = keys_->Reserve(request);
   if (!reserved) return ApplyOutcome{.error = Error::kTooManyLimits, .body = {}};
-  if (std::optional<ApplyOutcome> refused = AdmitWrites(caller, request, shows, done)) {
+  if (Admission admission = AdmitWrites(caller, request, has_turn, shows, done);
+      !std::holds_alternative<std::monostate>(admission)) {
     keys_->Release(*reserved);
-    return refused;
+    return admission;
   }
   *done = [keys = keys_, reserved = *std::move(reserved),
            done = std::move(*done)](ApplyOutcome&& outcome) mutable {
     keys->Release(reserved);
     done(std::move(outcome));
   };
-  return std::nullopt;
+  return {};
 }
 
-std::optional<ApplyOutcome> WriteLimits::AdmitWrites(const Caller& caller, const RequestView& request,
-                                                     Shows shows, ApplyCallback* done) {
+WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const RequestView& request,
+                                                bool has_turn, Shows shows, ApplyCallback* done) {
   constexpr int kMostLookups = 1000;
-  if (!has_limits_.load(std::memory_order_relaxed)) return std::nullopt;
+  if (!has_limits_.load(std::memory_order_relaxed)) return {};
   std::shared_ptr<const LimitTable> limits = Current();
   ByAccount<PutSizes> counted = RequestMeasure(*limits, store_, caller, 0).Of(request);
-  if (counted.empty()) return std::nullopt;
+  if (counted.empty()) return {};
   // Most requests are decided without the store.
   FreeSpace free{capacity_ - size_, promised_};
   const bool is_near = std::ranges::any_of(
@@ -237,13 +275,15 @@ std::optional<ApplyOutcome> WriteLimits::AdmitWrites(const Caller& caller, const
   }
   const base::Nanos now = clock_.Monotonic();
   for (const auto& [account, sizes] : counted) {
-    std::optional<LimitAccount::Refusal> refusal = account->CheckRate(now);
-    if (!refusal && is_near)
-      refusal = account->CheckSpace(
-          sizes, free, [&request] { return MarksDeletion(request); }, now);
+    if (!is_near) break;
+    std::optional<LimitAccount::Refusal> refusal = account->CheckSpace(
+        sizes, free, [&request] { return MarksDeletion(request); }, now);
     if (!refusal) continue;
     if (shows(account->limit())) refusal->limit += refusal->use;
     return ApplyOutcome{.error = refusal->error, .body = {}, .reason = std::move(refusal->limit)};
+  }
+  if (!has_turn && MayHaveToWait(counted, now)) {
+    if (RateClaim claim = ClaimOf(request, counted); waiting_.MustWait(claim)) return claim;
   }
   for (const auto& [account, sizes] : counted) account->Begin(sizes);
   // The table keeps the accounts alive.
@@ -252,7 +292,35 @@ std::optional<ApplyOutcome> WriteLimits::AdmitWrites(const Caller& caller, const
     for (const auto& [account, sizes] : counted) account->End(sizes);
     done(std::move(outcome));
   };
-  return std::nullopt;
+  return {};
+}
+
+void WriteLimits::Wait(RateClaim claim, size_t memory, base::Nanos deadline, Requester requester,
+                       AfterWait then) {
+  using End = WaitingWrites::End;
+  auto callback = [this, then = std::move(then)](End end, const WriteRate& slowest) mutable {
+    switch (end) {
+      case End::kTurn:
+        return then(std::nullopt);
+      case End::kTooLate:
+        return then(RefuseForRate(slowest, "the turn of a write would come after its deadline"));
+      case End::kNoMemory:
+        return then(RefuseForRate(slowest, "the writes that wait for their turn take too much memory"));
+      case End::kLeft:
+        return then(ApplyOutcome{.error = Error::kCanceled, .body = {}});
+    }
+  };
+  waiting_.Add(std::move(claim), memory, deadline, requester, std::move(callback));
+}
+
+ApplyOutcome WriteLimits::RefuseForRate(const WriteRate& rate, std::string_view cause) {
+  const std::shared_ptr<const LimitTable> limits = Current();
+  for (const std::shared_ptr<LimitAccount>& account : limits->accounts()) {
+    if (account->rate().get() != &rate) continue;
+    LimitAccount::Refusal refusal = account->RefuseForRate(cause, clock_.Monotonic());
+    return {.error = refusal.error, .body = {}, .reason = std::move(refusal.limit)};
+  }
+  return {.error = Error::kTooManyRequests, .body = {}};  // the limit has just been removed
 }
 
 kvdpb::LimitsResponse WriteLimits::Report(Shows shows) {
@@ -284,7 +352,8 @@ void WriteLimits::OnCommit(int64_t, int64_t, absl::Span<const storage::Event> ev
 
 void WriteLimits::CountChanges(absl::Span<const storage::Event> events) {
   struct Changes {
-    int64_t bytes = 0, puts = 0, largest = 0, revision = 0, of_revision = 0;
+    int64_t bytes = 0, revision = 0;
+    WriteCost puts, largest, of_revision;
   };
   ByAccount<Changes> all;
   const std::shared_ptr<const LimitTable> limits = Current();
@@ -292,16 +361,19 @@ void WriteLimits::CountChanges(absl::Span<const storage::Event> events) {
   for (const storage::Event& event : events) {
     while (write != user_writes_.end() && write->revision < event.revision.main) ++write;
     const bool has_user = write != user_writes_.end() && write->revision == event.revision.main;
-    limits->VisitCovering(
-        has_user ? std::string_view(write->user) : "", event.key, [&](LimitAccount& account) {
-          Changes& changes = ValueFor(&account, all);
-          changes.bytes += static_cast<int64_t>(event.kv.size()) + 2 * kMostRecordBytes;
-          if (event.type != storage::Event::Type::kPut) return;
-          ++changes.puts;
-          changes.of_revision = event.revision.main == changes.revision ? changes.of_revision + 1 : 1;
-          changes.revision = event.revision.main;
-          changes.largest = std::max(changes.largest, changes.of_revision);
-        });
+    limits->VisitCovering(has_user ? std::string_view(write->user) : "", event.key,
+                          [&](LimitAccount& account) {
+                            Changes& changes = ValueFor(&account, all);
+                            changes.bytes += static_cast<int64_t>(event.kv.size()) + 2 * kMostRecordBytes;
+                            if (event.type != storage::Event::Type::kPut) return;
+                            if (std::exchange(changes.revision, event.revision.main) != event.revision.main)
+                              changes.of_revision = {};
+                            const WriteCost cost{1, static_cast<int64_t>(event.kv.size())};
+                            changes.puts += cost;
+                            changes.of_revision += cost;
+                            changes.largest = {std::max(changes.largest.puts, changes.of_revision.puts),
+                                               std::max(changes.largest.bytes, changes.of_revision.bytes)};
+                          });
   }
   const base::Nanos now = clock_.Monotonic();
   for (const auto& [account, changes] : all)

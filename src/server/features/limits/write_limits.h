@@ -1,11 +1,11 @@
 // Keeps clients to the limits for the keys with a prefix and for the writes of a user (write_limit.h).
 //
-// Each member checks the requests of its own clients before it proposes them. Members of etcd do not know limits. The
-// limit of writes per second holds for the whole cluster, because every member counts all writes when it applies them.
+// Each member checks the requests of its own clients before it proposes them. Members of etcd do not know limits. A write
+// above a rate waits (waiting_writes.h). A rate holds for the whole cluster, because every member counts all applied writes.
 // A member does not know the requests that other members have proposed and that are not applied yet. These requests can
 // exceed a limit.
 //
-// Deletions are never refused: they make room, and give up locks. space_rule.h has the rule for bytes.
+// Deletions are never refused, and never wait: they make room, and give up locks. space_rule.h has the rule for bytes.
 //
 // Without limits a request costs one atomic load, and a look at its keys for new limits.
 //
@@ -14,11 +14,14 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <variant>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -30,6 +33,7 @@
 #include "server/auth/caller.h"
 #include "server/features/limits/limit_keys.h"
 #include "server/features/limits/limit_table.h"
+#include "server/features/limits/waiting_writes.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_view.h"
 #include "storage/event.h"
@@ -48,7 +52,14 @@ class WriteLimits final : public storage::StoreObserver {
   // Whether the client may know the use of a limit.
   using Shows = absl::FunctionRef<bool(const WriteLimit&)>;
 
-  WriteLimits(const storage::Store& store, const base::Clock& clock) : store_(store), clock_(clock) {}
+  // Nothing if the request may be proposed; or its refusal; or what it needs to wait for its turn.
+  using Admission = std::variant<std::monostate, ApplyOutcome, RateClaim>;
+  // Gets nothing at the write's turn. Otherwise it gets the refusal, and the write has had no effect.
+  using AfterWait = absl::AnyInvocable<void(std::optional<ApplyOutcome> refusal)>;
+
+  // The last two are those of WaitingWrites.
+  WriteLimits(const storage::Store& store, base::Executor& executor, std::function<size_t()> waiting_memory)
+      : store_(store), clock_(executor.clock()), waiting_(executor, std::move(waiting_memory)) {}
 
   // Reads the limits from the store. Before the first request, or on the apply executor.
   void Load();
@@ -57,11 +68,15 @@ class WriteLimits final : public storage::StoreObserver {
   // because it also measures what the limits promise.
   void SetCapacity(uint64_t bytes);
 
-  // Returns nothing if a client's request may be proposed. If a limit counts it then, *done is replaced by a callback that
-  // also ends the count. REQUIRES: the caller has the permission for the request.
-  // Errors: kPrefixFull, kTooManyWrites and kUserWritesTooMuch, with a reason that names the limit; kTooManyLimits.
-  std::optional<ApplyOutcome> Admit(const Caller& caller, const RequestView& request, Shows shows,
-                                    ApplyCallback* done);
+  // Decides on a client's request. If it may be proposed and a limit counts it, *done is replaced by a callback that also
+  // ends the count. `has_turn`: the request has waited. REQUIRES: the caller has the permission for the request.
+  // Errors: kPrefixFull, with a reason that names the limit; kTooManyLimits.
+  Admission Admit(const Caller& caller, const RequestView& request, bool has_turn, Shows shows,
+                  ApplyCallback* done);
+  // As WaitingWrites::Add. At the turn, `then` must call Admit again before it returns.
+  // Errors: kTooManyWrites and kUserWritesTooMuch, with a reason that names the limit; kCanceled.
+  void Wait(RateClaim claim, size_t memory, base::Nanos deadline, Requester requester, AfterWait then);
+  void StopWaiting() { waiting_.StopWaiting(); }
 
   // The use of the limits that `shows` accepts, without the watches.
   kvdpb::LimitsResponse Report(Shows shows);
@@ -74,8 +89,11 @@ class WriteLimits final : public storage::StoreObserver {
   void OnReplaced(int64_t current_revision) override;
 
  private:
-  std::optional<ApplyOutcome> AdmitWrites(const Caller& caller, const RequestView& request, Shows shows,
-                                          ApplyCallback* done);
+  Admission AdmitWrites(const Caller& caller, const RequestView& request, bool has_turn, Shows shows,
+                        ApplyCallback* done);
+  ApplyOutcome RefuseForRate(const WriteRate& rate, std::string_view cause);
+  // Gives the rate of `old` the values of `limit`, or makes a new one. Both may be null. Returns null for no rate.
+  std::shared_ptr<WriteRate> RateOf(const WriteLimit* limit, const LimitAccount* old);
   // Takes the limit of this key from the store. Publish puts the changes in force.
   void Reload(const std::string& key);
   void Publish();
@@ -87,6 +105,7 @@ class WriteLimits final : public storage::StoreObserver {
 
   const storage::Store& store_;
   const base::Clock& clock_;
+  WaitingWrites waiting_;
   std::atomic<bool> has_limits_{false};
   std::atomic<int64_t> capacity_{INT64_MAX};
   std::atomic<int64_t> size_{0};  // of the store; too high after a compaction, until MeasureFree
@@ -99,6 +118,7 @@ class WriteLimits final : public storage::StoreObserver {
   std::vector<UserWrite> user_writes_;
   bool has_user_limits_ = false;
   std::map<std::string, std::shared_ptr<LimitAccount>> by_key_;  // on the apply thread
+  uint64_t rates_ = 0;                                           // likewise: how many there have been
   const std::shared_ptr<LimitKeys> keys_ = std::make_shared<LimitKeys>();
   base::Mutex mutex_;
   std::shared_ptr<const LimitTable> limits_ ABSL_GUARDED_BY(mutex_) = std::make_shared<const LimitTable>();

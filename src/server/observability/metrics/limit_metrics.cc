@@ -50,6 +50,11 @@ std::string LimitMetrics(Gate& gate, const Caller& caller) {
     };
     sink.Counter("kvd_limit_puts_total", "Keys that were put under this limit, in the whole cluster.",
                  static_cast<double>(use.puts()), labels);
+    sink.Counter("kvd_limit_put_bytes_total",
+                 "Bytes of the keys and values that were put under this limit, in the whole cluster.",
+                 static_cast<double>(use.put_bytes()), labels);
+    gauge("kvd_limit_waiting_writes", "Writes under this limit that wait for their turn at this member.",
+          use.waiting());
     sink.Counter("kvd_limit_refusals_total", "Requests that this member has refused for this limit.",
                  static_cast<double>(use.refusals()), labels);
     gauge("kvd_limit_watches_behind",
@@ -57,6 +62,8 @@ std::string LimitMetrics(Gate& gate, const Caller& caller) {
           use.watches_behind());
     if (use.writes_per_second() > 0)
       gauge("kvd_limit_max_writes_per_second", "The limit's --writes-per-second.", use.writes_per_second());
+    if (use.bytes_per_second() > 0)
+      gauge("kvd_limit_max_bytes_per_second", "The limit's --bytes-per-second.", use.bytes_per_second());
     if (!use.user().empty()) continue;
     gauge("kvd_limit_used_bytes", "Size of the keys with this prefix.", use.bytes());
     gauge("kvd_limit_history_bytes", "Size of the old revisions of the keys with this prefix.",

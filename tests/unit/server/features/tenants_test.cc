@@ -219,8 +219,7 @@ TEST_F(TenantsTest, Table_FindsTheLimitsOfAKey) {
     std::vector<std::shared_ptr<LimitAccount>> accounts;
     accounts.reserve(prefixes.size());
     for (const std::string& prefix : prefixes)
-      accounts.push_back(
-          std::make_shared<LimitAccount>(WriteLimit{prefix}, cluster_.node(0).store(), base::Nanos()));
+      accounts.push_back(std::make_shared<LimitAccount>(WriteLimit{prefix}, cluster_.node(0).store()));
     const LimitTable table(accounts);
     for (int i = 0; i < 50; ++i) {
       const std::string key = some_text();
