@@ -18,6 +18,11 @@ void ArchiveFlags::Define(FlagSet& flags) {
   flags.String("backup-encryption-key-file", &key_file_, "file with the key of an encrypted archive");
 }
 
+void ArchiveFlags::UseThatOfMember(const std::string& url, const std::string& key_file) {
+  url_ = url;
+  if (key_file_.empty()) key_file_ = key_file;
+}
+
 absl::StatusOr<std::unique_ptr<server::archive::Target>> ArchiveFlags::Open() const {
   if (url_.empty())
     return absl::InvalidArgumentError("--from must name the archive, as kvd's --backup-to does");

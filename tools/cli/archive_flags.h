@@ -19,6 +19,8 @@ class ArchiveFlags {
  public:
   void Define(FlagSet& flags);
   const std::string& url() const { return url_; }
+  // In the place of --from. A key file that the user has named takes precedence.
+  void UseThatOfMember(const std::string& url, const std::string& key_file);
   // Errors: as server::archive::OpenTarget, and kInvalidArgument without --from.
   absl::StatusOr<std::unique_ptr<server::archive::Target>> Open() const;
 

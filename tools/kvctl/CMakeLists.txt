@@ -22,6 +22,7 @@ add_library(kvctl_lib STATIC
   commands/limit_store.cc
   commands/line_parser.cc
   commands/lock_commands.cc
+  commands/member_archive.cc
   commands/mirror_command.cc
   commands/offline_commands.cc
   commands/old_commands.cc

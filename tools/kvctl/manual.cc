@@ -174,7 +174,8 @@ Manual::Group BackupPages() {
            "If none does, it takes the one with the newest data, warns, and replaces no newer backup.\n"
            "FILE may be a link, a pipe, or - for stdout. `kvutl snapshot restore` restores the backup."},
           {"snapshot status", "kvctl snapshot status backup.db -w table"},
-          {"backup list", "kvctl backup list --from file:///mnt/backup/kvd"},
+          {"backup list", "kvctl backup list\nkvctl backup list --from file:///mnt/backup/kvd",
+           "Without `--from`, the command asks a member for its archive."},
           {"make-mirror",
            "kvctl make-mirror 10.1.0.1:2379 --prefix config/\n"
            "kvctl make-mirror 10.1.0.1:2379 --prefix config/ --prune",
@@ -195,7 +196,7 @@ Manual::Group SpacePages() {
           {"compaction", "kvctl compaction 42", "Reads and watches of earlier revisions fail afterwards."},
           {"defrag", "kvctl defrag --cluster"},
           {"limit set",
-           "kvctl limit set /tenant-a/ --max-bytes 1GiB --writes-per-second 500\n"
+           "kvctl limit set /tenant-a/ --max-bytes 1GiB --writes-per-second 500 --bytes-per-second 1MiB\n"
            "kvctl limit set --for-user alice --writes-per-second 500",
            "A flag that is left out keeps its stored value. The value 0 removes that part of the limit."},
           {"limit list", "kvctl limit list"},

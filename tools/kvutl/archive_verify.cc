@@ -15,6 +15,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "local_member.h"
 #include "print_facts.h"
 #include "server/archive/epochs.h"
 #include "server/recovery/replay/archive_replay.h"
@@ -61,6 +62,10 @@ class VerifyCommand final : public Command {
       return Fail(ctl::kExitError, "--max-age must be positive");
     }
     base::SetLogLevel(base::LogLevel::kWarn);  // cron sends a mail for any output
+    if (const std::string file = flags_->Changed("from") ? "" : ctl::FindClusterFile(); !file.empty()) {
+      const server::Config member = ctl::LocalMemberIfAny(file, streams.err);
+      archive_.UseThatOfMember(member.backup_to, member.backup_encryption_key_file);
+    }
     const absl::StatusOr<std::unique_ptr<archive::Target>> from = archive_.Open();
     if (!from.ok()) return FailedWith(from.status());
     const absl::StatusOr<std::string> scratch = MakeScratch();

@@ -58,7 +58,9 @@ const ctl::Manual& KvutlManual() {
                  "A point-in-time restore from the archive of `kvd --backup-to`. `kvctl backup list` shows "
                  "the\n"
                  "times that an archive covers."},
-                {"backup verify", "kvutl backup verify --from file:///mnt/backup/kvd --max-age 1h"}}},
+                {"backup verify", "kvutl backup verify --from file:///mnt/backup/kvd --max-age 1h",
+                 "Without `--from`, the command takes the archive of this machine's member from its cluster "
+                 "file."}}},
               {"Data directories of stopped members",
                {{"check", "kvutl check /var/lib/kvd"},
                 {"salvage",

@@ -1,6 +1,7 @@
 #include "server/archive/archiver.h"
 
 #include <algorithm>
+#include <cmath>
 #include <future>
 #include <set>
 #include <string>
@@ -245,8 +246,25 @@ void Archiver::Check() {
   if (!stopping_ && Now() >= next_check_) CheckNow();
 }
 
+void Archiver::MeasureRoom() {
+  role_.AssertHeld();
+  const base::Nanos now = Now();
+  const std::chrono::duration<double, std::chrono::hours::period> passed =
+      now - std::exchange(measured_at_, now);
+  hourly_bytes_ *= std::exp(-passed.count());
+  const std::optional<uint64_t> free = target_.FreeBytes();
+  const base::MutexLock lock(mutex_);
+  room_ = free ? std::optional(Room{*free, static_cast<uint64_t>(hourly_bytes_)}) : std::nullopt;
+}
+
+std::optional<Archiver::Room> Archiver::room() const {
+  const base::MutexLock lock(mutex_);
+  return room_;
+}
+
 void Archiver::CheckNow() {
   role_.AssertHeld();
+  MeasureRoom();
   std::optional<ChainWatch::Written> written;
   if (writing_ != nullptr) {
     written = ChainWatch::Written{writing_->segments->timeline(), writing_->segments->archived(),
@@ -399,6 +417,7 @@ void Archiver::Write() {
   const uint64_t bytes = writing.segments->TakeWrittenBytes();
   written_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   writing.bytes_since_base += bytes;
+  hourly_bytes_ += static_cast<double>(bytes);
   if (writing.segments->files_written() != files) next_check_ = base::Nanos(0);
   writing.has_gap = absl::IsOutOfRange(pumped);
   if (!writing.has_gap) ReportWrite(pumped.ok() && hash ? WriteHash(*hash) : pumped);

@@ -94,6 +94,13 @@ class Archiver {
   // How often this member has found that the archive has lost something.
   uint64_t breaks() const { return breaks_.load(std::memory_order_relaxed); }
   uint64_t written_bytes() const { return written_bytes_.load(std::memory_order_relaxed); }
+  struct Room {
+    uint64_t free_bytes = 0;  // as Target::FreeBytes, at the last check
+    // What this member has written to the log files of the archive in about the last hour.
+    uint64_t hourly_bytes = 0;
+  };
+  // Nothing if the target does not tell its free space.
+  std::optional<Room> room() const;
 
  private:
   struct Writing;
@@ -115,6 +122,7 @@ class Archiver {
   // Checks the chain if that is due, and derives the numbers from it.
   void Check();
   void CheckNow();
+  void MeasureRoom();
   // Errors: kFailedPrecondition if this member may not write with its key; kCancelled if that is not known yet.
   absl::Status CheckKey();
   void CheckAllNames();
@@ -176,8 +184,11 @@ class Archiver {
   bool failing_ ABSL_GUARDED_BY(role_) = false;
   bool is_full_ ABSL_GUARDED_BY(role_) = false;  // the target has refused a write for lack of space
   base::Nanos probed_at_ ABSL_GUARDED_BY(role_) = base::Nanos::min();
+  double hourly_bytes_ ABSL_GUARDED_BY(role_) = 0;  // as in Room; older bytes count less and less
+  base::Nanos measured_at_ ABSL_GUARDED_BY(role_) = Now();
 
   mutable base::Mutex mutex_;
+  std::optional<Room> room_ ABSL_GUARDED_BY(mutex_);
   std::string error_ ABSL_GUARDED_BY(mutex_);
   bool hashing_ ABSL_GUARDED_BY(mutex_) = false;              // the source computes a hash of the store
   std::optional<RecordedHash> hash_ ABSL_GUARDED_BY(mutex_);  // its result, until it is written

@@ -87,6 +87,12 @@ class FileTarget final : public Target {
     return empty ? fs_.Remove(PathOf(directory)) : absl::OkStatus();
   }
 
+  std::optional<uint64_t> FreeBytes() override {
+    const absl::StatusOr<uint64_t> free = fs_.FreeBytes(directory_);
+    if (!free.ok()) return std::nullopt;
+    return *free - std::min(*free, reserve_bytes_);
+  }
+
  private:
   static bool IsUnfinished(std::string_view name) { return name.starts_with(kUnfinished); }
   std::string PathOf(std::string_view path) const { return base::JoinPath(directory_, path); }

@@ -111,6 +111,7 @@ class SealedTarget final : public Target {
   }
   absl::Status Remove(const std::string& path) override { return target_->Remove(path); }
   absl::Status Tidy(const std::string& directory) override { return target_->Tidy(directory); }
+  std::optional<uint64_t> FreeBytes() override { return target_->FreeBytes(); }
   void Interrupt() override { target_->Interrupt(); }
 
   absl::Status Put(const std::string& path, ReadPiece next) override { return PutSized(path, 0, next); }

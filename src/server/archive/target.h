@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -56,6 +57,8 @@ class Target {
   // Removes what writers that have ended before their time have left in a directory, and the directory if
   // nothing else is in it.
   virtual absl::Status Tidy(const std::string& directory) = 0;
+  // How many more bytes can be written. Nothing if that is unknown, as for an object store.
+  virtual std::optional<uint64_t> FreeBytes() { return std::nullopt; }
   // Any thread: ends the running call, and all later ones, if they wait for a server.
   virtual void Interrupt() {}
 };

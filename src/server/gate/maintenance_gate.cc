@@ -133,7 +133,15 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
 Error MaintenanceGate::Problems(const Caller& caller, bool with_verdict,
                                 std::function<void(const kvdpb::ProblemsResponse&)> done) {
   if (Error refused = gate_.CheckUser(caller); refused != Error::kOk) return refused;
-  node_.problems().Collect(with_verdict, std::move(done));
+  const bool is_admin = gate_.CheckAdmin(caller) == Error::kOk;
+  node_.problems().Collect(with_verdict, [&settings = node_.options().settings, is_admin,
+                                          done = std::move(done)](kvdpb::ProblemsResponse all) {
+    if (is_admin) {
+      all.set_archive(settings.backup_to);
+      all.set_archive_key_file(settings.backup_encryption_key_file);
+    }
+    done(all);
+  });
   return Error::kOk;
 }
 

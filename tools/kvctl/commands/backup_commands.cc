@@ -1,10 +1,11 @@
-// backup list: what the archive that kvd writes with --backup-to can restore. It needs no server.
+// backup list: what the archive that kvd writes with --backup-to can restore. With --from, it needs no server.
 #include <map>
 #include <memory>
 
 #include "archive_flags.h"
 #include "base/strings.h"
 #include "command.h"
+#include "commands/member_archive.h"
 #include "server/archive/catalogue.h"
 #include "server/archive/epochs.h"
 #include "server/archive/target.h"
@@ -68,10 +69,12 @@ absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::os
 class BackupListCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override { archive_.Define(flags); }
-  bool needs_client() const override { return false; }
+  bool needs_client() const override { return archive_.url().empty(); }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "backup list takes flags only");
+    if (Exit asked = needs_client() ? AskMemberForArchive(session, archive_) : Success(); !asked.ok())
+      return asked;
     const absl::StatusOr<std::vector<Line>> lines = ReadArchive(archive_, session.err());
     if (!lines.ok()) return Fail(kExitError, std::string(lines.status().message()));
     const std::string& format = session.options().write_out;
@@ -114,7 +117,7 @@ class BackupListCommand final : public Command {
 }  // namespace
 
 std::vector<CommandEntry> BackupCommands() {
-  return {{"backup list", "--from URL", "show which points in time an archive can restore",
+  return {{"backup list", "[--from URL]", "show which points in time an archive can restore",
            [] { return std::make_unique<BackupListCommand>(); }}};
 }
 

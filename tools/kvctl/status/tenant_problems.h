@@ -1,4 +1,5 @@
-// What `kvctl status` says about single tenants: limits that are reached, and clients that do not read their watches.
+// What `kvctl status` says about single tenants: limits that are reached, clients that do not read their watches, and who
+// fills the archive.
 //
 // The members' own reports lack these, because every user may read them. Here each member shows only what the user may know.
 //

@@ -249,6 +249,7 @@ class HistoryCommand final : public Command {
     std::optional<Selection> keys;
     if (!args.empty()) keys = prefix_ ? Selection::Prefix(args[0]) : Selection::Key(args[0]);
     if (choices == 0) keys = Selection::Prefix("");
+    source_.set_needs_times(options_.filter.needs_times());
     if (Exit opened = source_.Open(session, keys, SourceFlags::Need::kSourceOnly, from_ - 1); !opened.ok())
       return opened;
     options_.has_times = source_.has_from() && !source_.source().is_backup_file();

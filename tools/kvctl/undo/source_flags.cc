@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/strings.h"
+#include "commands/member_archive.h"
 #include "kubernetes/roots.h"
 #include "text.h"
 #include "undo/live_objects.h"
@@ -66,6 +67,9 @@ absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need n
 }
 
 Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, Need need, int64_t first) {
+  if (needs_times_ && !has_from()) {
+    if (Exit asked = AskMemberForArchive(session, archive_); !asked.ok()) return asked;
+  }
   if (Exit wrong = Check(); !wrong.ok()) return wrong;
   const bool works_offline = need == Need::kSourceOnly && has_from();
   const auto warn_offline = [&](std::string_view cause) {

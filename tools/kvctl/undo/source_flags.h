@@ -25,7 +25,9 @@ class SourceFlags {
 
   void Define(FlagSet& flags);
   bool has_namespace() const { return flags_->Changed("namespace"); }
-  bool has_from() const { return flags_->Changed("from"); }
+  bool has_from() const { return flags_->Changed("from") || !archive_.url().empty(); }
+  // Only an archive has times. So without --from, Open then asks a member for its archive.
+  void set_needs_times(bool needs) { needs_times_ = needs; }
 
   // `keys`: the selection of the command's own flags; nothing with --namespace. `first`: the cluster's history is
   // not needed before this revision.
@@ -45,6 +47,7 @@ class SourceFlags {
   FlagSet* flags_ = nullptr;
   ArchiveFlags archive_;
   std::string namespace_, etcd_prefix_, timeline_, scratch_dir_;
+  bool needs_times_ = false;
   bool other_cluster_ = false;
   bool skip_hash_check_ = false;
   std::unique_ptr<SourceContext> context_;

@@ -77,6 +77,7 @@ class UndoCommand final : public Command {
     if (Exit wrong = CheckFlags(session.options().write_out, args); !wrong.ok()) return wrong;
     std::optional<Selection> keys;
     if (!source_.has_namespace()) keys = args.empty() ? Selection::Prefix(prefix_) : Selection::Key(args[0]);
+    source_.set_needs_times(point_.time.has_value());
     if (Exit opened = source_.Open(session, keys, SourceFlags::Need::kCluster); !opened.ok()) return opened;
     if (!before_delete_ && !point_.revision && !point_.time && !source_.source().is_backup_file()) {
       return Fail(kExitBadArgs, "choose the state with --before-delete, --to-revision or --to-time");

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/binary_size.h"
 #include "base/notification.h"
 #include "base/random.h"
 #include "base/strings.h"
@@ -237,6 +238,19 @@ archive::ArchiverOptions OptionsOf(const Config& config, const NodeCore& core) {
   return options;
 }
 
+// The next base backup takes about as much as the store.
+void WarnIfNearlyFull(archive::Archiver::Room room, uint64_t store_bytes, const Problems::Add& add) {
+  constexpr uint64_t kHours = 4;
+  if (room.free_bytes > store_bytes + kHours * room.hourly_bytes) return;
+  const auto size = [](uint64_t bytes) { return base::RoundedBinarySize(static_cast<int64_t>(bytes)); };
+  add("archiveNearlyFull",
+      base::StrCat("finds that the volume of the backup archive is nearly full: the archive may take ",
+                   size(room.free_bytes), " more, has grown by about ", size(room.hourly_bytes),
+                   " in the last hour, and needs ", size(store_bytes), " for its next base backup"),
+      "Enlarge the volume, shorten --backup-retention, or slow the writer with `kvctl limit set "
+      "--bytes-per-second`.");
+}
+
 }  // namespace
 
 struct BackupWriter::Impl {
@@ -265,21 +279,22 @@ BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target
        .usual_age = impl_->archiver.UsualAge()});
   // Only the leader writes the archive, so its check decides. A new archive is not restorable before its first base.
   const base::Nanos too_old = std::max<base::Nanos>(std::chrono::minutes(5), 3 * config.backup_sync_interval);
-  parts.problems.AddSource(
-      [&replica = core.replica, &archiver = impl_->archiver, too_old](const Problems::Add& add) {
-        if (!replica.is_leader()) return;
-        const char* const next = "Check the target of --backup-to.";
-        const std::string error = archiver.error(), cause = error.empty() ? "" : ": " + error;
-        if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
-          add("archiveNotRestorable",
-              "finds that the newest state cannot be restored from the backup archive" + cause, next);
-        } else if (archiver.age() > too_old) {
-          add("archiveBehind",
-              base::StrCat("finds that the backup archive lacks the last ",
-                           archiver.age() / std::chrono::seconds(1), " s", cause),
-              next);
-        }
-      });
+  parts.problems.AddSource([&replica = core.replica, &store = core.store, &archiver = impl_->archiver,
+                            too_old](const Problems::Add& add) {
+    if (!replica.is_leader()) return;
+    if (const auto room = archiver.room()) WarnIfNearlyFull(*room, store.size_bytes(), add);
+    const char* const next = "Check the target of --backup-to.";
+    const std::string error = archiver.error(), cause = error.empty() ? "" : ": " + error;
+    if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
+      add("archiveNotRestorable",
+          "finds that the newest state cannot be restored from the backup archive" + cause, next);
+    } else if (archiver.age() > too_old) {
+      add("archiveBehind",
+          base::StrCat("finds that the backup archive lacks the last ",
+                       archiver.age() / std::chrono::seconds(1), " s", cause),
+          next);
+    }
+  });
 }
 BackupWriter::~BackupWriter() = default;
 
@@ -307,6 +322,11 @@ void BackupWriter::Collect(base::MetricSink& sink) const {
                static_cast<double>(archiver.failures()));
   sink.Counter("kvd_backup_written_bytes_total", "Bytes that this member has written to the archive.",
                static_cast<double>(archiver.written_bytes()));
+  if (const std::optional<archive::Archiver::Room> room = archiver.room()) {
+    sink.Gauge("kvd_backup_free_bytes",
+               "Bytes that the archive may still take on its volume. A bucket has no such figure.",
+               static_cast<double>(room->free_bytes));
+  }
 }
 
 }  // namespace kvd::server
