@@ -20,7 +20,7 @@ template <typename Request>
 void Translate(std::string_view json) {
   const absl::StatusOr<std::string> bytes = server::MessageFromJson(json, *Request::descriptor());
   Request request;
-  Must(bytes.ok() ? ParseRequest(*bytes, &request, static_cast<int>(json.size()))
+  Must(bytes.ok() ? kvd::ParseRequest(*bytes, &request, static_cast<int>(json.size()))
                   : absl::IsInvalidArgument(bytes.status()));
 }
 

@@ -45,7 +45,7 @@ void FuzzMembers(std::string_view text) {
     Must(server::VersionReplyFromJson(server::VersionReplyToJson(*version)).ok());
   }
   if (auto id = server::MemberIdFromAttributesKey(text); id.ok()) {
-    auto again = server::MemberIdFromAttributesKey("/0/members/" + base::HexId(*id) + "/attributes");
+    auto again = server::MemberIdFromAttributesKey("/0/members/" + kvd::base::HexId(*id) + "/attributes");
     Must(again.ok() && *again == *id);
   }
   (void)server::ParseHexId(text);

@@ -110,7 +110,7 @@ void FuzzTxn(std::string_view bytes) {
   if (decoded.result != server::Decoded::kOk) return;
   const storage::TxnArgs& txn = decoded.args;
   Must(HaveEqualFields(txn, storage::ToArgs(parsed)));
-  if (server::CheckTxn(txn, kMaxOps) != Error::kOk) return;
+  if (server::CheckTxn(txn, kMaxOps) != kvd::Error::kOk) return;
   (void)server::IsSerializable(txn);
   (void)server::CostOf(txn);
 
@@ -137,7 +137,7 @@ void FuzzTxn(std::string_view bytes) {
 
 void RangeOnStore(std::string_view bytes) {
   server::RangeCall call;
-  if (!server::ReadRange(bytes, &call) || server::CheckRange(call.args) != Error::kOk) return;
+  if (!server::ReadRange(bytes, &call) || server::CheckRange(call.args) != kvd::Error::kOk) return;
   static auto* const store = new SmallStore;
   storage::OpResult result;
   (*store)->Range(call.args, &result);
