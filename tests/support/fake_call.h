@@ -43,6 +43,8 @@ class FakeUnaryCall final : public net::UnaryCall::State, public std::enable_sha
   void TakeMore(size_t bytes);
   // There is no memory for more than `bytes`.
   void LimitMemory(size_t bytes) { memory_ = bytes; }
+  // Only the handler sees it: the call does not end at that time.
+  void SetDeadline(base::Nanos deadline) { deadline_ = deadline; }
   void SetMemoryShort(bool is_short) { memory_short_ = is_short; }
 
   bool finished() const { return finished_; }
@@ -56,7 +58,7 @@ class FakeUnaryCall final : public net::UnaryCall::State, public std::enable_sha
 
   std::string_view method() const override { return method_; }
   std::optional<std::string_view> metadata(std::string_view key) const override;
-  base::Nanos deadline() const override { return base::Nanos::max(); }
+  base::Nanos deadline() const override { return deadline_; }
   std::string_view peer() const override { return "127.0.0.1:1"; }
   bool cancelled() const override { return cancelled_; }
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
@@ -85,6 +87,7 @@ class FakeUnaryCall final : public net::UnaryCall::State, public std::enable_sha
   const std::string request_;
   base::Executor& io_;
   const FakeMetadata metadata_;
+  base::Nanos deadline_ = base::Nanos::max();
   int handles_ = 0;
   std::shared_ptr<FakeUnaryCall> self_;  // while there are handles
   base::Task on_cancelled_;

@@ -33,20 +33,22 @@ TEST_F(AuthenticationTest, LimitOfAUser_HoldsForItsWritesOnly) {
   int done = 0;
   const base::Nanos end = io_->clock().Monotonic() + std::chrono::seconds(5);
   while (io_->clock().Monotonic() < end) {
-    const std::string error = As(ann_, "KV/Put", PutOf("a"));
-    if (error.empty()) {
-      ++done;
-      continue;
-    }
-    ASSERT_EQ(error,
-              "8 etcdserver: this user writes more keys per second than it may (kvctl limit list): "
-              "the user \"ann\" may have 20 writes per second");
-    EXPECT_EQ(As(root_, "KV/Put", PutOf("a")), "") << "another user";
-    EXPECT_EQ(As(ann_, "KV/Range", RangeOf("a")), "") << "a read";
-    Pause(std::chrono::milliseconds(5));
+    ASSERT_EQ(As(ann_, "KV/Put", PutOf("a")), "");
+    ++done;
   }
   EXPECT_GE(done, 90);
   EXPECT_LE(done, 130) << "20 in each of 5 seconds, and 20 more at the start";
+  const auto late =
+      support::FakeUnaryCall::New(PathOf("KV/Put"), PutOf("a").SerializeAsString(), *io_, {{"token", ann_}});
+  late->SetDeadline(cluster_.node(0).executors().background.clock().Monotonic() +
+                    std::chrono::milliseconds(1));
+  late->Start(methods_);
+  EXPECT_EQ(As(root_, "KV/Put", PutOf("a")), "") << "another user";
+  EXPECT_EQ(As(ann_, "KV/Range", RangeOf("a")), "") << "a read";
+  EXPECT_EQ(late->error(),
+            "etcdserver: this user writes more keys per second than it may (kvctl limit list): the user "
+            "\"ann\" may "
+            "have 20 writes per second, and the turn of a write would come after its deadline");
 }
 
 TEST_F(AuthenticationTest, Login_OfTheRightPasswordOnly) {

@@ -328,7 +328,10 @@ TEST_P(EndedAccess, RefusedWrites_UseNoLimitOfOthers) {
   EXPECT_EQ(As(root_, "KV/Put", limit), "");
   // The user may write the key, but not use the lease.
   for (int i = 0; i < 50; ++i) Start("KV/Put", PutOf("a", grant.id()).SerializeAsString(), {{"token", ann_}});
+  const base::Nanos begun = io_->clock().Monotonic();
   EXPECT_EQ(As(root_, "KV/Put", PutOf("a")), "");
+  EXPECT_LT(io_->clock().Monotonic() - begun, std::chrono::milliseconds(150))
+      << "it has not waited for a turn";
   cluster_.RunFor(std::chrono::seconds(1));
 }
 

@@ -492,6 +492,23 @@ TEST_F(ArchiveFaultsTest, Follower_IsAbleOnlyIfItCanWriteWhatTheLeaderCannot) {
   EXPECT_THAT(Paths("probe-"), IsEmpty());
 }
 
+TEST_F(ArchiveFaultsTest, Room_FollowsTheVolumeAndTheLastHour) {
+  fs_.SetCapacity(1 << 20);
+  Member leader(*this, 1);
+  leader.archiver.Start();
+  scheduler_.RunFor(minutes(1));
+  const Archiver::Room before = leader.archiver.room().value();
+  std::string data(100'000, ' ');
+  base::Random random(1);
+  for (char& byte : data) byte = static_cast<char>(random.Next());
+  leader.log.Write(1, data);
+  scheduler_.RunFor(minutes(1));
+  EXPECT_LE(leader.archiver.room().value().free_bytes, before.free_bytes - data.size());
+  EXPECT_NEAR(static_cast<double>(leader.archiver.room().value().hourly_bytes), 100'000, 10'000);
+  scheduler_.RunFor(minutes(120));
+  EXPECT_LT(leader.archiver.room().value().hourly_bytes, 70'000u);
+}
+
 TEST_F(ArchiveFaultsTest, Follower_OfALeaderWithoutATarget_IsAbleOnceItHasWritten) {
   Member follower(*this, 1);
   follower.log.leads = false;

@@ -13,17 +13,16 @@ namespace pb = etcdserverpb;
 
 constexpr char kFull[] =
     "8 etcdserver: the keys with this prefix take as much room as they may (kvctl limit list)";
-constexpr char kTooMany[] =
-    "8 etcdserver: there are more writes per second to the keys with this prefix than there may be (kvctl "
-    "limit list)";
 
 TEST(WriteLimit, ValuesRoundTrip) {
-  const WriteLimit limit{.prefix = "/a/", .max_bytes = 5, .writes_per_second = 7};
+  const WriteLimit limit{.prefix = "/a/", .max_bytes = 5, .writes_per_second = 7, .bytes_per_second = 9};
   const auto read = ParseLimit("/_kvd/limits//a/", ValueOf(limit));
   ASSERT_TRUE(read);
   EXPECT_EQ(read->prefix, "/a/");
   EXPECT_EQ(read->max_bytes, 5);
   EXPECT_EQ(read->writes_per_second, 7);
+  EXPECT_EQ(read->bytes_per_second, 9);
+  EXPECT_TRUE(ParseLimit("/_kvd/limits/a", R"({"max_bytes":5,"of_a_later_release":1})"));
   for (const char* value :
        {"", "x", "5", "{\"max_bytes\":-1}", "{\"max_bytes\":\"1\"}", "{\"writes_per_second\":1.5}"}) {
     EXPECT_FALSE(ParseLimit("/_kvd/limits/a", value)) << value;
@@ -172,13 +171,8 @@ TEST_F(WriteLimitsTest, WritesPerSecond_AreCountedOverTime) {
   int done = 0;
   const base::Nanos end = io_->clock().Monotonic() + std::chrono::seconds(5);
   while (io_->clock().Monotonic() < end) {
-    const std::string error = TryPut("/a/" + std::to_string(done % 3));
-    if (error.empty()) {
-      ++done;
-    } else {
-      ASSERT_EQ(error, kTooMany);
-      Pause(std::chrono::milliseconds(5));
-    }
+    ASSERT_EQ(TryPut("/a/" + std::to_string(done % 3)), "");
+    ++done;
   }
   EXPECT_GE(done, 90);
   EXPECT_LE(done, 130) << "20 in each of 5 seconds, and 20 more at the start";
@@ -189,12 +183,9 @@ TEST_F(WriteLimitsTest, WritesUnderWay_Count) {
   Set("/a/", R"({"writes_per_second":10})");
   std::vector<std::shared_ptr<support::FakeUnaryCall>> calls;
   for (int i = 0; i < 50; ++i) calls.push_back(Start("KV/Put", PutOf("/a/1", 1)));
-  int done = 0;
-  for (const auto& call : calls) {
-    ASSERT_TRUE(cluster_.RunUntil([&] { return call->finished(); }));
-    done += call->error().empty() ? 1 : 0;
-  }
-  EXPECT_EQ(done, 10);
+  ASSERT_TRUE(cluster_.RunUntil([&] { return calls[9]->finished(); }));
+  EXPECT_FALSE(calls[10]->finished());
+  ASSERT_TRUE(cluster_.RunUntil([&] { return calls.back()->finished(); }));
 }
 
 TEST_F(WriteLimitsTest, ALimitForAllKeys_LeavesTheSettingsAlone) {
