@@ -1,2 +1,3 @@
 add_subdirectory(errors)
+add_subdirectory(formats)
 add_subdirectory(health)

@@ -1,3 +1,3 @@
 kvd_test(server_requests_test
-  SOURCES canonical_request_test.cc kv_requests_test.cc log_entry_test.cc parse_request_test.cc txn_codec_test.cc
+  SOURCES canonical_request_test.cc kv_requests_test.cc log_entry_test.cc txn_codec_test.cc
   DEPS kvd_server_requests kvd_storage kvd_proto)

@@ -4,11 +4,10 @@
 
 #include <string>
 
+#include "base/protobuf_wire.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "server/requests/txn_codec.h"
-#include "server/requests/wire_codec.h"
 
-namespace kvd::server {
+namespace kvd {
 namespace {
 
 namespace pb = etcdserverpb;
@@ -62,7 +61,7 @@ TEST(ParseRequest, Txn_WithUnknownGroupsAtEachLevel) {
   base::AppendBytesField(txn_op, 4, inner + groups);
   base::AppendBytesField(txn, 2, txn_op + groups);
   pb::TxnRequest parsed;
-  ASSERT_TRUE(ParseTxn(txn + groups, &parsed));
+  ASSERT_TRUE(ParseRequest(txn + groups, &parsed));
   ASSERT_EQ(parsed.success_size(), 1);
   ASSERT_EQ(parsed.success(0).request_txn().success_size(), 1);
   EXPECT_EQ(parsed.success(0).request_txn().success(0).request_put().key(), "k");
@@ -70,4 +69,4 @@ TEST(ParseRequest, Txn_WithUnknownGroupsAtEachLevel) {
 }
 
 }  // namespace
-}  // namespace kvd::server
+}  // namespace kvd
