@@ -133,6 +133,12 @@ bool IsRenewal(const RequestView& request) {
          (put->key.find("/leases/") != std::string_view::npos || IsAddressOfApiServer(put->key));
 }
 
+// Of a transaction that has an OnlyPutOf. A late body has the ranges of its failure branch.
+bool HasFailedComparison(const ApplyOutcome& outcome) {
+  constexpr std::string_view kSucceeded = "\x10\x01";  // the first field after the header
+  return outcome.error == Error::kOk && !outcome.body.starts_with(kSucceeded);
+}
+
 bool MayHaveToWait(const ByAccount<PutSizes>& counted, base::Nanos now) {
   return std::ranges::any_of(counted, [now](const auto& one) {
     WriteRate* const rate = one.first->rate().get();
@@ -287,9 +293,16 @@ WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const Requ
   }
   for (const auto& [account, sizes] : counted) account->Begin(sizes);
   // The table keeps the accounts alive.
-  *done = [limits = std::move(limits), counted = std::move(counted),
+  *done = [&clock = clock_, limits = std::move(limits), counted = std::move(counted),
+           may_conflict = request.txn() != nullptr && OnlyPutOf(request) != nullptr,
            done = std::move(*done)](ApplyOutcome&& outcome) mutable {
-    for (const auto& [account, sizes] : counted) account->End(sizes);
+    const bool has_conflict = may_conflict && HasFailedComparison(outcome);
+    for (const auto& [account, sizes] : counted) {
+      // No event shows these bytes, but they are in the log, and so in the archive.
+      if (has_conflict && account->rate() != nullptr)
+        account->rate()->Count({0, sizes.bytes}, {0, sizes.bytes}, clock.Monotonic());
+      account->End(sizes);
+    }
     done(std::move(outcome));
   };
   return {};

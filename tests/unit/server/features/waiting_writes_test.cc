@@ -88,6 +88,21 @@ TEST_F(WaitingWritesTest, WritesLargerThanABurst_PassAtTheRateOfBytes) {
   EXPECT_NEAR(static_cast<double>(Use().put_bytes()), 120'000, 200);
 }
 
+TEST_F(WaitingWritesTest, UpdatesWithAndWithoutAConflict_CountTheirBytesOnce) {
+  Limit("/a/", R"({"bytes_per_second":10000})");
+  for (const bool conflicts : {true, false}) {
+    pb::TxnRequest txn;
+    pb::Compare& compare = *txn.add_compare();
+    compare.set_key("/a/absent");
+    compare.set_version(conflicts ? 1 : 0);
+    ASSERT_TRUE(txn.add_success()->mutable_request_put()->ParseFromString(RequestOf("/a/1", 5000)));
+    Pause(seconds(5));
+    const base::Nanos begun = Now();
+    for (int i = 0; i < 13; ++i) EXPECT_EQ(Call<pb::TxnResponse>("KV/Txn", txn).succeeded(), !conflicts);
+    EXPECT_NEAR(std::chrono::duration<double>(Now() - begun).count(), 5, 0.6) << conflicts;
+  }
+}
+
 TEST_F(WaitingWritesTest, TurnAfterTheDeadline_IsRefusedAtOnce) {
   Limit("/a/", R"({"writes_per_second":10})");
   std::vector<PendingCall> calls = StartPuts("/a/", 30);
