@@ -58,7 +58,7 @@ def wrong_arguments(ctl):
 def adding(ctl, url):
     done = ctl("tenant add a", says="authentication is off")
     assert done.stdout.split() == [f"--etcd-servers={url}", "--etcd-prefix=/a", "--etcd-compaction-interval=0"], done
-    assert all(text in done.stderr for text in ("--max-bytes=1GiB", "can take 1 GiB", "a day", "no TLS")), done
+    assert all(text in done.stderr for text in ("--max-bytes=1GiB", "can take 1 GiB", "84 GiB a day", "no TLS")), done
     ctl("tenant add a --max-bytes=1536MiB", says="exists, with --max-bytes=1536MiB --writes-per-second=1000")
     ctl("tenant add a --writes-per-second=7", says="--max-bytes=1536MiB --writes-per-second=7")
     ctl("tenant list", says="1536 MiB")

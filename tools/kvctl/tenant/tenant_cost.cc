@@ -18,7 +18,9 @@ std::string CostSize(double bytes) {
 
 // 0: no limit.
 double MostBytesPerSecond(const WriteLimit& limit) {
-  return static_cast<double>(limit.writes_per_second) * kLargestValueBytes;
+  const double by_keys = static_cast<double>(limit.writes_per_second) * kLargestValueBytes;
+  const auto by_bytes = static_cast<double>(limit.bytes_per_second);
+  return by_keys > 0 && by_bytes > 0 ? std::min(by_keys, by_bytes) : std::max(by_keys, by_bytes);
 }
 
 // A limit within another one adds nothing.
