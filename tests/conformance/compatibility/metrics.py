@@ -32,11 +32,13 @@ GO_METRICS = ("go_goroutines", "go_threads", "go_memstats_alloc_bytes", "go_mems
 LABELS = {"grpc_code", "grpc_method", "grpc_service", "grpc_type"}
 ONLY_IN_TROUBLE = {"etcd_network_peer_sent_failures_total", "etcd_debugging_server_alarms", "kvd_problems"}
 # Only with --backup-to. backup_drill.py evaluates their alerts.
-OF_THE_ARCHIVE = {"kvd_backup_restorable", "kvd_backup_breaks_total", "kvd_backup_newest_restorable_age_seconds"}
+OF_THE_ARCHIVE = {"kvd_backup_restorable", "kvd_backup_breaks_total", "kvd_backup_newest_restorable_age_seconds",
+                  "kvd_backup_free_bytes", "kvd_backup_written_bytes_total"}
 WITH_TLS = {"kvd_tls_certificate_expiry_timestamp_seconds"}
 # Only with limits. tenants_kubernetes.py evaluates their alerts.
 WITH_LIMITS = {"kvd_limit_fill_ratio", "kvd_limit_max_writes_per_second", "kvd_limit_puts_total", "kvd_limit_refusals_total",
-               "kvd_limit_watches_behind"}
+               "kvd_limit_watches_behind", "kvd_limit_put_bytes_total", "kvd_limit_max_bytes_per_second",
+               "kvd_limit_waiting_writes"}
 SECRET = "s3cret-marker"
 
 # Counters, with labels, that must grow equally during the work.

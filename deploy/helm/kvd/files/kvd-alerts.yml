@@ -180,12 +180,15 @@ groups:
             or max by (job, prefix, user) (
               rate(kvd_limit_puts_total{job=~".*(kvd|etcd).*"}[5m]) / kvd_limit_max_writes_per_second{job=~".*(kvd|etcd).*"}
             ) > 0.8
+            or max by (job, prefix, user) (
+              rate(kvd_limit_put_bytes_total{job=~".*(kvd|etcd).*"}[5m]) / kvd_limit_max_bytes_per_second{job=~".*(kvd|etcd).*"}
+            ) > 0.8
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} is near its limit."
-          description: "It uses {{ $value | humanizePercentage }} of the space, or of the writes per second, that it may take."
+          description: "It uses {{ $value | humanizePercentage }} of the space, or of the rate of writes or bytes, that it may take."
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#tenants
 
       - alert: KvdLimitRefuses
@@ -428,6 +431,16 @@ groups:
         annotations:
           summary: The archive of {{ $labels.job }} is not up to date.
           description: The newest state that can be restored is {{ $value | humanizeDuration }} old.
+          runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
+
+      - alert: KvdBackupNearlyFull
+        expr: max by (job) (kvd_problems{job=~".*(kvd|etcd).*", code="archiveNearlyFull"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The volume of the archive of {{ $labels.job }} is nearly full.
+          description: It has no room for the next base backup and four more hours of writes. kvctl status names who writes most.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
 
       - alert: KvdBackupLostFiles
