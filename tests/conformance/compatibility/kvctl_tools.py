@@ -346,7 +346,7 @@ def limits(kvctl, cluster):
         refused = cluster.etcdctl("put", "/tenant/b", endpoint=member, check=False, stdin="x" * 15_000)
         assert refused.returncode != 0 and "take as much room as they may" in refused.stderr, refused
     text = run(kvctl, cluster, "limit", "list")
-    assert text.splitlines()[1].split() == ["/tenant/", "15", "KiB", "20", "KiB", "100000", "0", "B", "73", "%"], text
+    assert text.splitlines()[1].split() == ["/tenant/", "15", "KiB", "20", "KiB", "100000", "-", "0", "B", "73", "%"], text
     run(kvctl, cluster, "limit", "remove", "/tenant/")
     cluster.wait_equal()  # a member enforces a limit until it has applied the removal
     cluster.etcdctl("put", "/tenant/b", stdin="x" * 15_000)

@@ -108,7 +108,8 @@ def keys(cluster, ctl):
     assert len(ctl("history", "/a/b")) == 2
     assert ctl("undo", "/a/b", "--before-delete", "--yes")["counts"]["create"] == 1
     assert ctl("usage")["total"]["keys"] == 2 and ctl("top")["missing"] == []
-    assert ctl("limit set", "/a/", "--max-bytes=1KiB") == {"prefix": "/a/", "maxBytes": 1024, "writesPerSecond": 0}
+    assert ctl("limit set", "/a/", "--max-bytes=1KiB") == {"prefix": "/a/", "maxBytes": 1024, "writesPerSecond": 0,
+                                                           "bytesPerSecond": 0}
     ctl("limit set", "--for-user=ann", "--writes-per-second=5")
     assert [limit["writesPerSecond"] for limit in ctl("limit list")["limits"]] == [0, 5]
     ctl("limit remove", "/a/")
