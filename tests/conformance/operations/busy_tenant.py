@@ -92,7 +92,8 @@ def main():
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=306m", "none", volume], check=True)
         try:
             url = "file://" + volume
-            with Cluster(args.implementation, 1, [f"--backup-to={url}", "--backup-sync-interval=1s", "--bcrypt-cost=4"]) as cluster:
+            flags = [f"--backup-to={url}", "--backup-sync-interval=1s", "--bcrypt-cost=4"]
+            with Cluster(args.implementation, 1, flags) as cluster:
                 waiting(cluster)
                 stop(cluster)
                 filling(cluster)
