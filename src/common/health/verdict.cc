@@ -380,9 +380,18 @@ class Judgement {
           absl::StrCat(add,
                        " If the cluster is smaller on purpose, delete the others from `members` in each "
                        "cluster file, and restart its members.");
+      const auto learners =
+          static_cast<size_t>(std::ranges::count_if(facts_.members, [](const MemberFacts& member) {
+            return member.is_learner && !member.is_read_replica && member.status;
+          }));
+      const std::string next =
+          voters_ + learners >= had
+              ? "The missing members have joined as learners, and still need their votes."
+          : is_recovered_ && awaited_voters_ != 0U ? rejoin
+                                                   : add_or_stay;
       Add("votersMissing", kWholeCluster, voters_ < 3 ? State::kNeedsAttention : State::kWell,
           absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."),
-          WithQuorum(is_recovered_ && awaited_voters_ != 0U ? rejoin : add_or_stay));
+          WithQuorum(next));
     } else if (HasFile() && voters_ % 2 == 0) {
       Add("evenVoters", kWholeCluster, State::kWell,
           absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."), WithQuorum(add));

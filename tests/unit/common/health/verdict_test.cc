@@ -67,6 +67,22 @@ TEST(ClusterReport, AnotherMemberRespondsAtTheEndpoint_IsNotHealthy) {
   EXPECT_THAT(Judge(facts).problems.at(0).what, HasSubstr("m3 is unknown: member 1 responds"));
 }
 
+TEST(ClusterReport, MissingVoterHasJoinedAsALearner_AsksForNoFurtherMachine) {
+  ClusterFacts facts = Three();
+  facts.members[0].members_in_file = 3;
+  facts.members[2].is_learner = true;
+  const auto advice = [&facts] {
+    const ClusterReport report = Judge(facts);
+    for (const auto& problem : report.problems) {
+      if (problem.code == "votersMissing") return problem.next;
+    }
+    return std::string();
+  };
+  EXPECT_THAT(advice(), HasSubstr("have joined as learners"));
+  facts.members[2].is_read_replica = true;
+  EXPECT_THAT(advice(), HasSubstr("Add a machine"));
+}
+
 TEST(ClusterReport, ClusterFile_NamesItsRecipeAndMissingVoters) {
   ClusterFacts facts = Three();
   facts.members[0].members_in_file = 5;
