@@ -16,8 +16,8 @@
 namespace kvd::utl {
 
 inline constexpr std::string_view kHowOthersJoin =
-    "Start each other member once this one serves. Unless it joins by itself, it exits, and prints the "
-    "command that renames its old data and lets it join (\"Restore the cluster\" in docs/recovery.md).\n";
+    "Once this member serves, rename the old data of each other member, and start that member: see \"Restore "
+    "the cluster\" in docs/recovery.md. A member that still has its old data prints the command for that.\n";
 
 class NewMemberFlags {
  public:

@@ -55,8 +55,8 @@ class FailoverCommand final : public Command {
       return Fail(kExitError, "no member can become the recovered member");
     // Before the request, because the end of a container also ends this process.
     session.out() << "If the other members can come back, start them instead: nothing is lost.\n"
-                     "In a survivor's container, this command is killed when that member exits (code 137).\n"
-                     "The failover goes on, and `kvctl status` shows the result."
+                     "If you run this command in a survivor's container, it will be killed (code 137).\n"
+                     "The failover will still finish, and `kvctl status` will show the result."
                   << std::endl;
     if (server::IsUnderKubeadm()) session.out() << server::kKubeadmAdvice << "." << std::endl;
     if (dry_run_) return Success();
