@@ -1,5 +1,6 @@
 set(files index.html page.css main.js api.js bytes.js diff.js dom.js feed.js follow.js history.js key.js keys.js
-  leases.js limits.js load.js member.js metrics.js overview.js plot.js search.js space.js table.js trail.js usage.js value.js verdict.js)
+  leases.js limits.js load.js login.js member.js metrics.js overview.js plot.js search.js space.js table.js trail.js usage.js value.js
+  verdict.js)
 list(TRANSFORM files PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ui/page/ OUTPUT_VARIABLE paths)
 add_custom_command(
   OUTPUT ui_files.cc

@@ -6,6 +6,7 @@ export const HERE = new URL("..", import.meta.url).href;
 const TOKEN = "kvd-token";
 const USER = "kvd-user";
 const PATIENCE_MS = 5000;
+const REPLAY_PROGRESS_MS = 100;
 
 export class CallError extends Error {
   constructor(code, message) {
@@ -29,6 +30,12 @@ export class CallError extends Error {
 // No response has come.
 export class Silence extends Error {}
 
+// The member takes this page for a foreign one (access_control.h).
+export class UnknownOrigin extends Error {}
+
+// The member responds, but nothing of a watch arrives.
+export class HeldBack extends Error {}
+
 let calls = new AbortController();
 let heard = 0;
 
@@ -50,14 +57,18 @@ const orSilence = (promise) => promise.catch(() => Promise.reject(new Silence("n
 // If that member wants a login, the window gets the event "needslogin".
 async function open(member, path, request, signal, headers = {}) {
   const token = sessionStorage.getItem(TOKEN);
-  const response = await orSilence(fetch(new URL(`v3/${path}`, member), {
+  const response = await orSilence(fetch(new URL(path.startsWith("ui/") ? path : `v3/${path}`, member), {
     method: "POST",
     headers: { "Content-Type": "application/json", ...(token && member === HERE && { Authorization: token }), ...headers },
     body: JSON.stringify(request),
     signal,
   }));
+  const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
+  // A proxy responds in place of a member that it does not reach.
+  if (!isJson && [502, 503, 504].includes(response.status)) throw new Silence("no response");
   if (member === HERE) heard = Date.now();
   if (response.ok) return response;
+  if (!isJson && response.status === 403 && (await orSilence(response.text())).includes("--cors")) throw new UnknownOrigin();
   const body = await response.json().catch(() => ({}));
   const { code, message = `HTTP status ${response.status}` } = body.error?.code ? body.error : body;
   const error = new CallError(code, message);
@@ -82,19 +93,11 @@ export async function page(path, member = HERE, body = null) {
   return orSilence(response.text());
 }
 
-// Why a member's health check fails; null if it passes.
-export async function healthFailure(member = HERE) {
-  try {
-    const { health, reason } = JSON.parse(await page("health", member));
-    return health === "true" ? null : reason || "no reason given";
-  } catch {
-    return "no response to the health check";
-  }
-}
-
-// The responses of a watch. It ends only by an error, or when `signal` is aborted. A slow reader slows down the member.
-export async function* watch(create_request, signal) {
-  const response = await open(HERE, "watch", { create_request }, signal);
+// The responses of a watch, as { events, revision }: it has delivered all changes up to that revision. The first response has
+// none. A watch that has caught up tells its revision every `interval` ms.
+// It ends only by an error, or when `signal` is aborted. A slow reader slows down the member.
+export async function* watch(create_request, interval, signal) {
+  const response = await open(HERE, "watch", { create_request }, signal, { "Kvd-Progress-Interval": `${interval}m` });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ""; ; ) {
     const { value, done } = await orSilence(reader.read());
@@ -105,40 +108,38 @@ export async function* watch(create_request, signal) {
     for (const line of lines) {
       const { result, error } = JSON.parse(line);
       if (error) throw new CallError(error.code, error.message);
-      if (result.canceled) throw new Error(result.cancel_reason || "the watch was cancelled");
-      yield result;
+      const { created, canceled, cancel_reason, compact_revision = 0, events = [], header } = result;
+      if (canceled) throw Object.assign(new Error(cancel_reason || "the watch was cancelled"), { compacted: Number(compact_revision) });
+      yield { events, revision: created ? 0 : Number(events.at(-1)?.kv.mod_revision ?? header.revision) };
     }
   }
 }
 
-// The events of a watch up to the present, as { events, revision }; or { compacted }, the first revision that is left.
-// Only a progress request tells that a watch has caught up, and a browser can send one only over a WebSocket.
-export function replay(create_request) {
-  const token = sessionStorage.getItem(TOKEN);
-  const socket = new WebSocket(new URL("v3/watch", HERE.replace(/^http/, "ws")), token ? ["Bearer", token] : []);
-  const { signal } = calls;
-  const send = (request) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(request));
-  const close = () => socket.close();
-  // The member ignores the request while the watch is behind.
-  const asking = setInterval(() => send({ progress_request: {} }), 200);
-  signal.addEventListener("abort", close);
-  return new Promise((resolve, reject) => {
-    const batches = [];
-    socket.onopen = () => send({ create_request });
-    socket.onclose = () => reject(new Error("the WebSocket to the member has failed, and a proxy may be the cause"));
-    socket.onmessage = ({ data }) => {
-      const { result, error } = JSON.parse(data);
-      if (error) reject(new CallError(error.code, error.message));
-      else if (result.compact_revision) resolve({ compacted: Number(result.compact_revision) });
-      else if (result.canceled) reject(new Error(result.cancel_reason));
-      else if (result.events) batches.push(result.events);
-      else if (!result.created) resolve({ events: batches.flat(), revision: Number(result.header.revision) });
-    };
-  }).finally(() => {
-    clearInterval(asking);
-    signal.removeEventListener("abort", close);
-    close();
-  });
+// Calls `onDeletion` with each deletion of `keys` that the member has, from the revision `first` to at least `last`.
+// Returns { revision, compacted }: how far it has come, and where it had to begin if `first` is compacted, or else 0.
+export async function replayDeletions(keys, first, last, onDeletion) {
+  const end = new AbortController();
+  const signal = AbortSignal.any([calls.signal, end.signal]);
+  const patience = setTimeout(() => end.abort(), PATIENCE_MS);
+  try {
+    for await (const { events, revision } of watch({ ...keys, start_revision: first, filters: ["NOPUT"] }, REPLAY_PROGRESS_MS, signal)) {
+      clearTimeout(patience);
+      for (const { kv } of events) onDeletion(kv);
+      if (revision >= (events.length > 0 ? last : 1)) return { revision, compacted: 0 };
+    }
+  } catch (error) {
+    if (end.signal.aborted) {
+      await call("cluster/member/list"); // fails if the member itself is silent
+      throw new HeldBack();
+    }
+    if (!error.compacted) throw error;
+    end.abort();
+    const { revision, compacted } = await replayDeletions(keys, error.compacted, last, onDeletion);
+    return { revision, compacted: compacted || error.compacted };
+  } finally {
+    clearTimeout(patience);
+    end.abort();
+  }
 }
 
 export async function logIn(name, password) {

@@ -10,6 +10,9 @@ export function prefixEnd(prefix) {
   return kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
 }
 
+// The keys with the prefix, from the key `from` on, for a request.
+export const rangeOf = (prefix, from = prefix) => ({ key: toBase64(from || "\0"), range_end: toBase64(prefixEnd(prefix)) });
+
 export const toArray = (bytes) => Uint8Array.from(bytes, (c) => c.charCodeAt(0));
 export const encodeText = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 

@@ -51,13 +51,40 @@ export function draw(parent, children) {
   }
 }
 
+// As draw. If that removes the element with the focus, the nearest one around it gets the focus, so that Tab goes on from there.
+export function drawWithFocus(parent, children) {
+  const around = [];
+  for (let node = document.activeElement; parent.contains(node); node = node.parentElement) around.push(node);
+  draw(parent, children);
+  if (around[0]?.isConnected !== false) return;
+  const heir = around.find((node) => node.isConnected);
+  heir.tabIndex = -1;
+  heir.focus({ preventScroll: true });
+}
+
 export const hasSelection = (node) => !getSelection().isCollapsed && Boolean(node?.contains(getSelection().anchorNode));
 
 export const note = (...children) => element("p", { class: "note" }, ...children);
 export const button = (text, onclick, attributes = {}) => element("button", { onclick, ...attributes }, text);
 
-// A text that has its commands in backticks.
-export const withCommands = (text) => text.split("`").map((part, i) => (i % 2 === 1 ? element("code", {}, part) : part));
+const COPIED_MS = 2000;
+let copied = { text: null, time: 0 };
+
+// A command with a button that copies it. Browsers have navigator.clipboard only with TLS or at localhost.
+export function command(text) {
+  const copy = ({ currentTarget }) => {
+    getSelection().selectAllChildren(currentTarget.previousElementSibling);
+    if (!document.execCommand("copy")) return; // it stays selected, so the user can copy it
+    copied = { text, time: Date.now() };
+    getSelection().empty();
+  };
+  const label = copied.text === text && Date.now() - copied.time < COPIED_MS ? "Copied" : "Copy";
+  return [element("code", {}, text), button(label, copy, { type: "button", class: "copy" })];
+}
+
+// A text that has its commands and flags in backticks. A single word needs no button.
+export const withCommands = (text) =>
+  text.split("`").map((part, i) => (i % 2 === 0 ? part : part.includes(" ") ? command(part) : element("code", {}, part)));
 
 // `pairs`: [name, value]. Those with the value null are left out.
 export const facts = (pairs) =>

@@ -1,5 +1,5 @@
 // Decides for all views when to ask again, and whether what they show is current.
-import { CallError, HERE, Silence, call, callsSignal, lastHeard } from "./api.js";
+import { CallError, HERE, HeldBack, Silence, UnknownOrigin, call, callsSignal, lastHeard } from "./api.js";
 import { button, durationText, element, note, withCommands } from "./dom.js";
 
 export const INTERVAL_MS = 2000;
@@ -7,6 +7,8 @@ export const ONCE = Infinity;
 const GRACE_MS = 2500;
 // A member waits three seconds for the others before it gives its verdict.
 const SILENCE_MS = 3500;
+
+export const FROM_ARCHIVE = "With the flag `--from`, kvctl history reads old revisions from an archive or a backup.";
 
 // Asks main.js to draw the view.
 export const changed = () => dispatchEvent(new Event("changed"));
@@ -37,7 +39,7 @@ export class Feed {
       this.again(); // when its view is on the screen again
     } else if (error) {
       this.error = error;
-      this.due = error.isDenied || error.needsLogin ? ONCE : this.started + Math.max(this.interval, INTERVAL_MS);
+      this.due = error.isDenied || error.needsLogin || error instanceof HeldBack ? ONCE : this.started + Math.max(this.interval, INTERVAL_MS);
     } else {
       this.value = value;
       this.due = this.started + this.interval;
@@ -48,8 +50,8 @@ export class Feed {
     changed();
   }
 
-  confirm() {
-    this.time = Date.now();
+  confirm(time = Date.now()) {
+    this.time = time;
     this.error = null;
   }
 
@@ -69,7 +71,7 @@ export class Feed {
   get failure() {
     const waited = Date.now() - Math.max(this.started, lastHeard());
     const isLate = this.isBusy && !this.isCurrent && this.interval !== ONCE && waited > SILENCE_MS;
-    return this.error ?? (isLate ? new Silence() : null);
+    return this.error ?? (isLate ? new Silence("no response") : null);
   }
   get age() {
     return ageText(this.time);
@@ -87,14 +89,24 @@ export function pagesOf(members) {
     .sort().map(([name, url], i) => [i > 0 && ", ", element("a", { href: `${url}/ui/${location.hash}` }, `${name} at ${url}`)]);
 }
 
+// Without TLS, anybody can point a name at the member. So a name that it does not know needs the flag in any case.
+function originAdvice() {
+  const flag = `start the member with \`--cors ${location.origin}\``;
+  const isAddress = /^[\d.]+$|^\[/.test(location.hostname);
+  return "The member cannot tell this page from a foreign one, because a proxy hides the address at which you have opened it. " +
+    (isAddress ? `Let the proxy pass the header Host. In nginx, add \`proxy_set_header Host $http_host;\` Or ${flag}.` : `Give the proxy TLS, or ${flag}.`);
+}
+
 // What has gone wrong, and what to do next.
 export function adviceFor(error) {
   const { members = [], header } = memberList.value ?? {};
   const others = pagesOf(members.filter(({ ID }) => ID !== header.member_id));
   const elsewhere = others.length > 0 ? ["Open the page of another member: ", others, "."] : withCommands("Check it with `kvctl status`.");
   if (error instanceof Silence) return [`The member at ${new URL(HERE).host} does not respond. `, elsewhere];
+  if (error instanceof UnknownOrigin) return withCommands(originAdvice());
+  if (error instanceof HeldBack) return withCommands("A proxy holds back the member's watch. Turn off its buffering. In nginx, add `proxy_buffering off;`");
   if (error.isDenied) return "You have no permission for this. Log in as another user, or ask an administrator for a role.";
-  if (error.isCompacted) return withCommands("That revision has been compacted. `kvctl history --from` reads it from an archive or a backup.");
+  if (error.isCompacted) return withCommands(`That revision has been compacted. ${FROM_ARCHIVE}`);
   if (error instanceof CallError && error.isUnavailable) return [`This member says: ${error.message}. The tab Cluster shows which members respond. `, elsewhere];
   return withCommands(`The request has failed: ${error.message}. If that lasts, run \`kvctl status\`.`);
 }

@@ -1,5 +1,5 @@
 // The versions of one key that the member still has, across its deletions. Of each value it keeps only a preview.
-import { call, replay } from "./api.js";
+import { call, replayDeletions } from "./api.js";
 import { fromBase64, toBase64 } from "./bytes.js";
 import { previewOf } from "./value.js";
 
@@ -75,10 +75,11 @@ export class History {
   async deletionBefore(revision) {
     const { deletions } = this;
     while (deletions.upTo < revision - 1) {
-      const found = await replay({ key: this.key, start_revision: deletions.upTo + 1, filters: ["NOPUT"] });
-      if (found.compacted) deletions.isCompacted = true;
-      else deletions.revisions = deletions.revisions.concat(found.events.map(({ kv }) => Number(kv.mod_revision)));
-      deletions.upTo = found.revision ?? found.compacted - 1;
+      const revisions = [];
+      const found = await replayDeletions({ key: this.key }, deletions.upTo + 1, revision - 1, (kv) => revisions.push(Number(kv.mod_revision)));
+      deletions.revisions = deletions.revisions.concat(revisions);
+      deletions.isCompacted ||= found.compacted > 0;
+      deletions.upTo = found.revision;
     }
     return deletions.revisions.findLast((deleted) => deleted < revision);
   }

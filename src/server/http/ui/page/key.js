@@ -1,20 +1,27 @@
 // One key: its value, its earlier values, their differences, and the command that brings one back.
 import { keyText, shellWord, toArray } from "./bytes.js";
 import { differences } from "./diff.js";
-import { button, bytesText, element, facts, hasSelection, idText, note, withCommands } from "./dom.js";
-import { Feed, adviceFor, changed, failureNote } from "./feed.js";
-import { follower } from "./follow.js";
+import { button, bytesText, command, element, facts, hasSelection, idText, note, withCommands } from "./dom.js";
+import { FROM_ARCHIVE, Feed, adviceFor, changed, failureNote } from "./feed.js";
+import { Follower } from "./follow.js";
 import { History, valueOf } from "./history.js";
 import { Table, tag } from "./table.js";
 import { trail } from "./trail.js";
-import { linesOf, plainLines } from "./value.js";
+import { linesOf, mayBeObject, plainLines } from "./value.js";
 
 const VERSIONS = 20; // at first
 const DECODE_MS = 250; // between two values of a busy key
-const ENDS = {
-  complete: "This is the whole history of the key.",
-  compacted: "Older versions have been compacted. `kvctl history --from` reads them from an archive or a backup.",
-};
+
+function endText({ end, versions }) {
+  if (end === "complete") return "This is the whole history of the key.";
+  if (versions.length > 0 && versions.at(-1).version !== 1) return `Older versions have been compacted. ${FROM_ARCHIVE}`;
+  return `${versions.length > 0 ? "These are all versions since the key was created. " : ""}The store cannot tell whether a key had this name before its last compaction.`;
+}
+
+function absenceText({ end, versions }) {
+  if (versions.length > 0) return `This key was deleted at revision ${versions[0].id}.`;
+  return end === null ? "This key is not in the store now. It may have been deleted." : "This key does not exist.";
+}
 
 const decoded = async (kv) => ({ ...kv, lines: await linesOf(valueOf(kv)) });
 
@@ -24,13 +31,16 @@ function save(name, bytes) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-function undoView(key, kv, history) {
+// `newest`: the key as it is now, or null.
+function undoView(key, kv, history, newest) {
   const id = Number(kv.mod_revision);
   if (history.end === "compacted" && !history.versions.some((version) => version.id === id)) return note("The cluster no longer has this version.");
   if (key.includes("\0")) return note("A command line cannot name this key, because it contains the byte 0.");
-  const flags = `--to-revision ${history.lastRevisionOf(id) || id} --overwrite`;
-  const command = key.startsWith("-") ? `kvctl undo ${flags} -- ${shellWord(key)}` : `kvctl undo ${shellWord(key)} ${flags}`;
-  return element("p", { class: "undo" }, "To bring this version back: ", element("code", {}, command),
+  const isReplaced = newest && newest.create_revision !== kv.create_revision && (kv.isObject ??= mayBeObject(valueOf(kv)));
+  const flags = `--to-revision ${history.lastRevisionOf(id) || id} --overwrite${isReplaced ? " --force replaced" : ""}`;
+  return element("p", { class: "undo" },
+    isReplaced && element("strong", {}, "A new object has this name now. If you replace it, Kubernetes deletes its dependents or releases its volume. "),
+    "To bring this version back: ", command(key.startsWith("-") ? `kvctl undo ${flags} -- ${shellWord(key)}` : `kvctl undo ${shellWord(key)} ${flags}`),
     kv.lease && withCommands(" If its lease has ended, add `--without-lease`."));
 }
 
@@ -53,10 +63,10 @@ export class KeyPage {
   constructor(key) {
     this.key = key;
     this.history = new History(key);
-    this.feed = follower({ key: this.history.key }, async () => {
+    this.feed = new Follower({ key: this.history.key }, async () => {
       const { kv = null, revision } = await this.history.restart();
       this.newest = kv;
-      return revision;
+      return { revision, reads: 1 };
     }, (events) => {
       this.history.add(events, this.table.most);
       this.newest = events.at(-1).type === "DELETE" ? null : events.at(-1).kv;
@@ -153,27 +163,27 @@ export class KeyPage {
         ["size", bytesText((kv.size ??= valueOf(kv).length))],
         ["changed at revision", kv.mod_revision],
         ["created at revision", kv.create_revision],
-        ["lease", kv.lease ? element("a", { href: `#/leases/${kv.lease}` }, idText(kv.lease)) : "none"],
+        ["lease", kv.lease ? element("a", { href: `#/leases/${idText(kv.lease)}` }, idText(kv.lease)) : "none"],
       ]),
       element("pre", { tabindex: 0 }, lines.map((line) => this.textOf(line)).join("\n")),
-      isEarlier && undoView(this.key, kv, this.history));
+      isEarlier && undoView(this.key, kv, this.history, this.newest));
   }
 
   view() {
     const { versions, end } = this.history;
     if (this.newest === undefined) return [trail(this.key)];
     const isFull = versions.length >= this.table.most;
-    const notes = [end ? note(withCommands(ENDS[end])) : !isFull && !this.older.error && note("Looking for older versions…"), failureNote(this.older, "Older versions")];
+    const notes = [end ? note(withCommands(endText(this.history))) : !isFull && !this.older.error && note("Looking for older versions…"), failureNote(this.older, "Older versions")];
     return [
       trail(this.key),
-      !this.newest && element("p", { class: "problem mild" }, versions.length > 0 ? `This key was deleted at revision ${versions[0].id}.` : "This key does not exist."),
+      !this.newest && element("p", { class: "problem mild" }, absenceText(this.history)),
       element("div", { class: "split" },
         element("div", { class: "detail" },
           this.error && element("p", { class: "problem", role: "alert" }, adviceFor(this.error)),
           failureNote(this.latest, "The value"),
           this.compared && this.differencesView(this.compared),
           this.shown && this.valueView(this.shown)),
-        this.table.view(versions, { hasMore: end === null && isFull, notes })),
+        this.table.view(versions, { hasMore: end === null && versions.length >= VERSIONS, notes })),
     ];
   }
 }

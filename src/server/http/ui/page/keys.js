@@ -1,9 +1,9 @@
 // The parts of the keys below a prefix, their sizes, and their changes while one looks at them.
 import { call, readableRanges } from "./api.js";
-import { fromBase64, keyText, prefixEnd, toBase64 } from "./bytes.js";
-import { note } from "./dom.js";
+import { fromBase64, keyText, prefixEnd, rangeOf, toPath } from "./bytes.js";
+import { element, note } from "./dom.js";
 import { Feed, ONCE, changed, failureNote } from "./feed.js";
-import { follower } from "./follow.js";
+import { Follower } from "./follow.js";
 import { CUT_NAME_BYTES, cutNote, measure, sizeSummary, sizeTable } from "./space.js";
 import { Table, tag } from "./table.js";
 import { isPrefix, linkTo, partOf, trail } from "./trail.js";
@@ -13,13 +13,13 @@ const SCANNED = 50; // keys of one request
 const CHECKED = 10; // prefixes in one interval
 const CHANGES = 50;
 
-const rangeOf = (prefix, from = prefix) => ({ key: toBase64(from || "\0"), range_end: toBase64(prefixEnd(prefix)) });
 const readKeys = (range, limit) => call("kv/range", { ...range, limit, keys_only: true, serializable: true });
 
 // The names of the first parts below a prefix.
 class Names {
   all = new Set();
   doubted = new Set(); // prefixes that may have lost their last key
+  reads = 0;
 
   constructor(prefix) {
     this.prefix = prefix;
@@ -36,6 +36,7 @@ class Names {
     while (this.next !== null && this.all.size < count) {
       const { header, kvs = [], more } = await readKeys(rangeOf(this.prefix, this.next), SCANNED);
       revision ??= header.revision;
+      ++this.reads;
       const parts = kvs.map((kv) => partOf(fromBase64(kv.key), this.prefix));
       for (const { name } of parts) this.all.add(name);
       // The rest of a prefix is skipped.
@@ -115,7 +116,7 @@ export class PrefixPage {
 
   constructor(prefix, order = "name") {
     this.prefix = prefix;
-    this.watch = follower(rangeOf(prefix), () => this.load(), (events) => this.apply(events));
+    this.watch = new Follower(rangeOf(prefix), () => this.load(), (events) => this.apply(events));
     const cell = ({ id, isDeleted }) => {
       const isPrefix = partOf(id, prefix).isPrefix || (id.length === CUT_NAME_BYTES && !this.names.all.has(id));
       return [linkTo({ name: id, isPrefix, bySize: !this.isByName }, keyText(id.slice(prefix.length)) || "(this key)"), isDeleted && tag("deleted")];
@@ -123,8 +124,12 @@ export class PrefixPage {
     this.table = sizeTable("Keys", { title: "name", cell }, () => this.space.value.whole.total, { order, empty: "There are no keys here." });
   }
 
+  get isDenied() {
+    return Boolean(this.watch.error?.isDenied);
+  }
+
   get feed() {
-    return this.watch.error?.isDenied ? this.readable : this.watch;
+    return this.isDenied ? this.readable : this.watch;
   }
 
   async load() {
@@ -133,7 +138,7 @@ export class PrefixPage {
     this.names = names;
     this.followedFrom = Number(revision);
     changed();
-    return revision;
+    return { revision, reads: names.reads };
   }
 
   async apply(events) {
@@ -201,6 +206,8 @@ export class PrefixPage {
       !this.isByName && this.space.value?.isCut && cutNote(),
       isCut && this.isByName && this.table.isReversed && note("Only the first names are reversed. The search finds the others."),
       this.space.value && this.table.shown.rows.some((row) => row.total === undefined) && note("A row without sizes has not been measured."),
+      note(this.space.value?.isCut && "This list has only the largest of the deleted keys. ",
+        element("a", { href: `#/deleted/${toPath(this.prefix)}` }, "List all deleted keys")),
       failureNote(this.upkeep, "The list"),
       failureNote(this.smallSizes, "Some sizes"),
     ];

@@ -27,15 +27,21 @@ function keysCell({ keys, count }, most) {
   return count === 0 ? "none" : [links, count > most && `and ${countText(count - most)} more`];
 }
 
+// A lease's ID in the form of the JSON gateway; null if the text is none.
+function decimalOf(text) {
+  const [, sign, digits] = text.match(/^(-?)([0-9a-f]{1,16})$/i) ?? [];
+  return digits ? String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n))) : null;
+}
+
 export class LeasesPage {
   leases = new Map(); // those that are shown, by ID
   feed = new Feed(() => this.ask(), 2 * INTERVAL_MS);
 
-  // `id` is decimal, as in the JSON gateway; empty: all leases.
+  // `id` is hexadecimal, as the page and kvctl show it; empty: all leases.
   constructor(id) {
-    this.id = id;
+    this.id = id && decimalOf(id);
     this.table = new Table(id ? "Lease" : "Leases", [
-      { title: "lease", kind: "id", cell: ({ id }) => element("a", { href: `#/leases/${id}` }, idText(id)) },
+      { title: "lease", kind: "id", cell: ({ id }) => element("a", { href: `#/leases/${idText(id)}` }, idText(id)) },
       { title: "keys", kind: "name below", cell: (row) => keysCell(row, id ? LONG : KEYS_IN_LIST) },
       { title: "remaining", kind: "number", cell: ({ remaining }) => (remaining < 0 ? "ended" : durationText(remaining)) },
       { title: "TTL", kind: "number", cell: ({ remaining, granted }) => remaining >= 0 && durationText(granted) },
@@ -45,7 +51,7 @@ export class LeasesPage {
 
   // Returns the number of leases.
   async ask() {
-    const all = this.id ? [this.id] : ((await call("lease/leases")).leases ?? []).map(({ ID }) => ID).sort();
+    const all = this.id ? [this.id] : ((await call("lease/leases", {}, WITH_LEADER)).leases ?? []).map(({ ID }) => ID).sort();
     const ids = all.slice(0, this.table.most);
     const known = this.feed.interval === ONCE ? [] : ids.map((id) => this.leases.get(id)).filter(Boolean);
     const renewed = known.filter(({ count = 0 }) => count <= LONG).sort((a, b) => a.time - b.time).slice(0, RENEWED);
@@ -58,10 +64,11 @@ export class LeasesPage {
   }
 
   update() {
-    this.feed.refresh();
+    if (this.id !== null) this.feed.refresh();
   }
 
   view() {
+    if (this.id === null) return element("p", { class: "problem mild" }, "This address names no lease. The ID of a lease has up to 16 hexadecimal digits.");
     const count = this.feed.value;
     if (count === null) return null;
     const notes = this.feed.interval === ONCE && ageNote(this.feed, ["Reading", "Read", "Read"]);

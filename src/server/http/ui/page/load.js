@@ -1,13 +1,19 @@
 // What `kvctl top` shows: the keys and the clients that cause the most load, and the watches that are behind.
 import { HERE } from "./api.js";
 import { fromBase64 } from "./bytes.js";
-import { bytesText, countText, element, note, rateText, sum } from "./dom.js";
+import { bytesText, countText, element, note, rateText, sum, withCommands } from "./dom.js";
 import { pagesOf } from "./feed.js";
 import { Table, figure } from "./table.js";
 import { isPrefix, linkTo } from "./trail.js";
 
 const SHOWN = 8;
-const FIGURES = ["writes", "reads", "data"];
+const FIGURES = ["writes", "written", "reads", "read"];
+const COLUMNS = [
+  figure("writes", "writes", rateText),
+  figure("bytes written", "written", bytesText),
+  figure("reads", "reads", rateText, "wide"),
+  figure("bytes read", "read", bytesText),
+];
 
 const clientName = ({ user, address = "" }) => (user ? `${user} at ${address}` : address);
 
@@ -17,10 +23,12 @@ function rowsOf(entries, nameOf) {
   for (const entry of entries) {
     const { reads = 0, writes = 0, received_bytes = 0, sent_bytes = 0 } = entry.load ?? {};
     const id = nameOf(entry);
-    const row = rows.get(id) ?? { reads: 0, writes: 0, data: 0 };
-    rows.set(id, { id, reads: row.reads + reads, writes: row.writes + writes, data: row.data + received_bytes + sent_bytes });
+    const row = rows.get(id) ?? { writes: 0, written: 0, reads: 0, read: 0 };
+    // The member counts the bytes of all requests together. Those of reads are small.
+    const written = writes > 0 ? received_bytes : 0;
+    rows.set(id, { id, writes: row.writes + writes, written: row.written + written, reads: row.reads + reads, read: row.read + sent_bytes });
   }
-  return [...rows.values()].filter((row) => FIGURES.some((name) => row[name] > 0)).sort((a, b) => b.data - a.data);
+  return [...rows.values()].filter((row) => FIGURES.some((name) => row[name] > 0)).sort((a, b) => b.written - a.written || b.read - a.read);
 }
 
 // Without prefixes that say no more than a longer one.
@@ -31,8 +39,8 @@ export class Load {
   constructor() {
     const table = (title, first) => new Table(
       title,
-      [{ ...first, value: (row) => row.id }, figure("writes", "writes", rateText), figure("reads", "reads", rateText), figure("data", "data", bytesText)],
-      { order: "writes", most: SHOWN, empty: "None in the last seconds.", shares: (row, { title }) => title in row && [row[title] / this.total?.[title]] });
+      [{ ...first, value: (row) => row.id }, ...COLUMNS],
+      { order: "writes", most: SHOWN, empty: "None in the last seconds.", shares: (row, { format, value }) => format && [value(row) / value(this.total ?? {})] });
     this.prefixes = table("Heaviest keys, per second", { title: "prefix", kind: "name", cell: ({ id }) => linkTo({ name: id, isPrefix: true }, id ? null : "(no prefix)") });
     this.clients = table("Heaviest clients, per second", { title: "client", kind: "name", cell: ({ id }) => id });
     this.behind = new Table("Watches that are behind", [
@@ -58,7 +66,7 @@ export class Load {
     return [
       element("div", { class: "columns" }, this.prefixes.view(telling(prefixes)), this.clients.view(rowsOf(tops.flatMap((top) => top.clients ?? []), clientName))),
       this.behindView(members),
-      missing.length > 0 && note("These tables lack the clients of ", missing.map(({ name }) => name).join(", "), ". See ", element("code", {}, "kvctl top"),
+      missing.length > 0 && note("These tables lack the clients of ", missing.map(({ name }) => name).join(", "), withCommands(". See `kvctl top`"),
         pagesOf(missing.map(({ info }) => info)).map((link, i) => [i === 0 && ", or the page of ", link]), "."),
     ];
   }

@@ -2,7 +2,7 @@
 // Each member has its own feeds, so that a silent one delays nothing else.
 import { HERE, Silence, call, page } from "./api.js";
 import { idText } from "./dom.js";
-import { Feed, memberList } from "./feed.js";
+import { Feed, INTERVAL_MS, memberList } from "./feed.js";
 import { Metrics } from "./metrics.js";
 
 class Member {
@@ -15,9 +15,9 @@ class Member {
     this.isLearner = Boolean(info.isLearner);
     this.url = isHere ? HERE : info.clientURLs?.[0];
     const relay = new URL(`ui/members/${this.id}/`, HERE).href;
-    this.sources = (isHere ? [HERE] : isKnown ? [this.url, relay] : [relay, this.url]).filter(Boolean);
+    this.sources = (isHere ? [HERE, relay] : isKnown ? [this.url, relay] : [relay, this.url]).filter(Boolean);
     this.figures = new Feed(() => this.askFigures());
-    this.load = new Feed(() => this.askLoad());
+    this.load = new Feed(() => this.askLoad(), 2 * INTERVAL_MS); // its rates are of the last 5 to 10 seconds
     this.entriesBehind = null;
     this.mayAskLoad = isHere || (isKnown && Boolean(this.url));
   }
@@ -25,7 +25,7 @@ class Member {
   async askFigures() {
     for (const source of this.sources) {
       const metrics = await page("metrics", source).then((text) => new Metrics(text), () => null);
-      // An address may lead to another member, for example through a tunnel.
+      // An address may lead to another member, for example through a tunnel or a load balancer.
       if (metrics?.label("etcd_server_id", "server_id") !== this.id) continue;
       this.sources = [...new Set([source, ...this.sources])];
       return { metrics, recent: await page("ui/recent.json", source).then(JSON.parse).catch(() => null) };

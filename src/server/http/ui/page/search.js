@@ -1,47 +1,79 @@
-// Finds the keys that contain a text. It reads the names of all keys that the user may read, but no values.
-import { call, needLeader, readableRanges } from "./api.js";
-import { decodeText, fromBase64, toBase64 } from "./bytes.js";
-import { button, countText, note } from "./dom.js";
-import { Feed, ONCE, ageText } from "./feed.js";
-import { Table } from "./table.js";
+// Finds keys by their names, also deleted ones. It reads the names of all keys that the user may read, but no values.
+import { call, callsSignal, needLeader, readableRanges, replayDeletions } from "./api.js";
+import { decodeText, fromBase64, rangeOf, toBase64 } from "./bytes.js";
+import { button, countText, element, note } from "./dom.js";
+import { Feed, ONCE, adviceFor, ageText } from "./feed.js";
+import { Table, tag } from "./table.js";
 import { linkTo, trail } from "./trail.js";
 
 const SCANNED = 5000; // keys of one request
-const ALL = { key: toBase64("\0"), range_end: toBase64("\0") };
 
 // Only ASCII letters: other bytes are parts of characters.
 const lowerCase = (bytes) => bytes.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
 
+const deletedText = (count) => `${countText(count)} deleted ${count === 1 ? "key" : "keys"}`;
+
+// The keys that contain a text.
 export class SearchPage {
   feed = new Feed(() => this.search(), ONCE);
-  table = new Table("Keys", [{ title: "name", kind: "name", cell: ({ id }) => linkTo({ name: id }) }], { most: 200 });
+  table = new Table("Keys", [
+    { title: "name", kind: "name", cell: ({ id, isDeleted }) => [linkTo({ name: id }), isDeleted && tag("deleted")] },
+  ], { most: 200 });
 
-  constructor(text) {
-    this.text = text;
+  // With a `prefix`, it lists only deleted keys, and only those below the prefix.
+  constructor(text, prefix = null) {
+    Object.assign(this, { text, prefix });
     this.restart();
   }
 
   restart() {
-    this.ranges = [ALL]; // that are left
+    this.all = rangeOf(this.prefix ?? "");
+    this.ranges = [this.all]; // that are left
     this.scanned = 0;
-    this.found = new Set(); // the ranges of a user's roles may overlap
+    this.found = new Map(); // by name, whether the key is deleted. The ranges of a user's roles may overlap
+    this.compacted = 0;
+    this.replayError = null;
     this.started = Date.now();
     this.feed.again();
+  }
+
+  // The sorted names that `matches` accepts, of the keys that have been deleted up to a revision. Some may exist again.
+  async onceDeleted(range, revision, matches) {
+    const names = new Set();
+    const signal = callsSignal();
+    try {
+      const add = ({ key }) => matches(fromBase64(key)) && names.add(fromBase64(key));
+      this.compacted = (await replayDeletions(range, 1, revision, add)).compacted;
+    } catch (error) {
+      if (signal.aborted) throw error;
+      this.replayError = error;
+    }
+    return [...names].sort();
+  }
+
+  // Searches the next keys of the first range.
+  async scan(matches) {
+    const { key, range_end, candidates } = this.ranges[0];
+    const { header, kvs = [], more } = await call("kv/range", { key, range_end, limit: SCANNED, keys_only: true, serializable: true });
+    const keys = kvs.map((kv) => fromBase64(kv.key));
+    const left = candidates ?? await this.onceDeleted({ key, range_end }, Number(header.revision), matches);
+    const passed = left.splice(0, more ? left.findLastIndex((name) => name <= keys.at(-1)) + 1 : left.length);
+    const existing = new Set(keys);
+    for (const name of passed) if (!existing.has(name)) this.found.set(name, true);
+    if (this.prefix === null) for (const name of keys.filter(matches)) this.found.set(name, false);
+    this.scanned += keys.length;
+    const goesOn = more && (this.prefix === null || left.length > 0);
+    this.ranges.splice(0, 1, ...(goesOn ? [{ key: toBase64(`${keys.at(-1)}\0`), range_end, candidates: left }] : []));
   }
 
   // Goes on where the last call has stopped, until the table is full.
   async search() {
     const wanted = lowerCase(this.text);
     while (this.ranges.length > 0 && this.found.size < this.table.most) {
-      const { key, range_end } = this.ranges[0];
       try {
-        const { kvs = [], more } = await call("kv/range", { key, range_end, limit: SCANNED, keys_only: true, serializable: true });
-        const keys = kvs.map((kv) => fromBase64(kv.key));
-        for (const name of keys) if (lowerCase(name).includes(wanted)) this.found.add(name);
-        this.scanned += keys.length;
-        this.ranges.splice(0, 1, ...(more ? [{ key: toBase64(`${keys.at(-1)}\0`), range_end }] : []));
+        await this.scan((name) => lowerCase(name).includes(wanted));
       } catch (error) {
-        if (!error.isDenied || this.ranges[0] !== ALL) throw error;
+        if (!error.isDenied || this.ranges[0] !== this.all || this.prefix !== null) throw error;
         this.ranges = await readableRanges();
       }
     }
@@ -54,12 +86,22 @@ export class SearchPage {
 
   view() {
     const { isBusy } = this.feed;
-    const hasMore = !isBusy && this.ranges.length > 0;
+    const rows = [...this.found.keys()].sort().map((id) => ({ id, isDeleted: this.found.get(id) }));
+    const deleted = rows.filter(({ isDeleted }) => isDeleted).length;
+    const count = this.prefix !== null ? `Found ${deletedText(deleted)}. ` :
+      `Found in ${countText(rows.length - deleted)} of ${countText(this.scanned)} keys${deleted > 0 ? `, and in ${deletedText(deleted)}` : ""}. `;
     return [
-      trail("", decodeText(this.text) ?? ""),
-      note(`Found in ${countText(this.found.size)} of ${countText(this.scanned)} keys. `,
-        isBusy ? "Searching…" : [`Searched ${ageText(this.started)} ago. `, button("Search again", () => this.restart())]),
-      this.found.size > 0 && this.table.view([...this.found].map((id) => ({ id })), { hasMore, onMore: () => this.feed.again() }),
+      trail(this.prefix ?? "", decodeText(this.text) ?? ""),
+      note(count, isBusy ? "Searching… " : `Searched ${ageText(this.started)} ago. `, button("Search again", () => this.feed.isBusy || this.restart())),
+      this.replayError && element("p", { class: "error" }, "Deleted keys are missing: ", adviceFor(this.replayError)),
+      this.compacted > 0 && note(`Keys that were deleted before revision ${this.compacted} have been compacted, so the search cannot find them.`),
+      rows.length > 0 && this.table.view(rows, { hasMore: !isBusy && this.ranges.length > 0, onMore: () => this.feed.again() }),
     ];
+  }
+}
+
+export class DeletedPage extends SearchPage {
+  constructor(prefix) {
+    super("", prefix);
   }
 }

@@ -7,12 +7,15 @@ const AIMING_MS = 2000;
 
 let input = { target: null, time: 0 }; // the last one of the user
 for (const type of ["pointermove", "pointerdown", "pointerup", "keydown", "keyup"]) {
-  addEventListener(type, ({ target, buttons }) => (input = { target, time: buttons ? Infinity : Date.now() }), true);
+  addEventListener(type, ({ target, buttons, key }) => (input = { target, key, time: buttons ? Infinity : Date.now() }), true);
 }
 addEventListener("pointercancel", () => (input.time = Date.now()), true);
 
-// Whether the user aims at one of its rows, or has selected text in them.
-const isInUse = (body) => (body.contains(input.target) && Date.now() - input.time < AIMING_MS) || hasSelection(body);
+// Whether the user aims at one of its rows, has come to one with the keyboard, or has selected text in them.
+function isInUse(body) {
+  const isAimedAt = Date.now() - input.time < AIMING_MS || (input.key && body.contains(document.activeElement));
+  return (body.contains(input.target) && isAimedAt) || hasSelection(body);
+}
 
 const compare = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 

@@ -37,7 +37,7 @@ export function plainLines(value, isRaw = false) {
   return lines;
 }
 
-const mayBeObject = (value) => /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/.test(value) || (/^\s*\{/.test(value) && value.includes('"apiVersion"'));
+export const mayBeObject = (value) => /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/.test(value) || (/^\s*\{/.test(value) && value.includes('"apiVersion"'));
 
 // The member has the decoder of kvctl.
 async function objectLines(value) {
