@@ -2,6 +2,7 @@
 import contextlib
 import os
 import shutil
+import subprocess
 from collections.abc import Iterator
 from typing import Any
 
@@ -115,6 +116,19 @@ class Browser:
 
     def screenshot(self, name: str) -> None:
         self.driver.save_screenshot(os.path.join(self.directory, f"ui-{name}.png"))
+
+
+def install_certificate(home: str, ca: str, cert: str, key: str) -> None:
+    """A browser with this `home` then trusts the CA, and shows the certificate to 127.0.0.1."""
+    for program in ("openssl", "certutil", "pk12util"):
+        testing.need_program(program)
+    os.makedirs(f"{home}/.pki/nssdb")
+    store, packed = f"sql:{home}/.pki/nssdb", f"{home}/client.p12"
+    for command in (["certutil", "-d", store, "-N", "--empty-password"],
+                    ["certutil", "-d", store, "-A", "-t", "C,,", "-n", "kvd", "-i", ca],
+                    ["openssl", "pkcs12", "-export", "-in", cert, "-inkey", key, "-out", packed, "-passout", "pass:word"],
+                    ["pk12util", "-d", store, "-i", packed, "-W", "word"]):
+        subprocess.run(command, check=True, capture_output=True, timeout=60)
 
 
 @contextlib.contextmanager

@@ -23,7 +23,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(os.path.dirname(sys.path[0]), "drill"))
 from lib import testing
-from lib.browser import PATIENCE, chromium
+from lib.browser import PATIENCE, chromium, install_certificate
 from lib.calls import call, log_in
 from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, clean_environment, wait_until
@@ -245,7 +245,8 @@ def limits(cluster, browser):
     assert [row[2] for row in browser.rows("Limits")] == ["90 %", "90 %", "1 %"], browser.rows("Limits")
     reason = next(limit["reason"] for limit in keys.call("kvd/limits")["limits"] if limit["prefix"] == encoded("/near/"))
     browser.click("Cluster")
-    browser.await_text("Limit of /full/ refusing", "Limit of /near/ near", reason.replace("`", ""), without="Limit of /calm/")
+    browser.await_text('A limit refuses writes: the prefix "/full/"', f"A limit is nearly reached: {reason}",
+                       without='the prefix "/calm/"')
     cluster.kvctl("limit", "set", "--for-user=ann", "--writes-per-second=5")
     browser.click("Usage")
     browser.await_text("user ann", "off without authentication")
@@ -318,7 +319,7 @@ def lives(cluster, browser):
     for shown in (20, 120, 220):
         browser.await_text(f"{shown} rows, and there are more.")
         browser.click("Older")
-    browser.await_text("Older versions have been compacted.", without="there are more")
+    browser.await_text("all versions since the key was created", without="there are more")
     assert [row[1] for row in browser.rows("History")] == [str(i) for i in reversed(range(230))]
     testing.step("it leads to the oldest of 230 versions")
 
@@ -518,19 +519,11 @@ def partition(cluster, browser):
 
 
 def certificate(args):
-    for program in ("openssl", "certutil", "pk12util"):
-        testing.need_program(program)
+    testing.need_program("openssl")
     with tempfile.TemporaryDirectory() as home:
         authority = Authority(home)
         authority.issue("member", days=100)
-        cert, key = authority.issue("client")
-        os.makedirs(f"{home}/.pki/nssdb")
-        store, packed = f"sql:{home}/.pki/nssdb", f"{home}/client.p12"
-        for command in (["certutil", "-d", store, "-N", "--empty-password"],
-                        ["certutil", "-d", store, "-A", "-t", "C,,", "-n", "kvd", "-i", authority.ca],
-                        ["openssl", "pkcs12", "-export", "-in", cert, "-inkey", key, "-out", packed, "-passout", "pass:word"],
-                        ["pk12util", "-d", store, "-i", packed, "-W", "word"]):
-            subprocess.run(command, check=True, capture_output=True, timeout=60)
+        install_certificate(home, authority.ca, *authority.issue("client"))
         cluster = TlsCluster([args.implementation] * 3, both_sides(authority), authority)
         with cluster, chromium(args.work_dir, home) as browser:
             cluster.kvctl("put", "/app/colour", "red")
