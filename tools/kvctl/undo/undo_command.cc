@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/shell_word.h"
 #include "base/steady_time.h"
@@ -283,9 +284,14 @@ class UndoCommand final : public Command {
     const absl::StatusOr<LiveCluster> now = LiveCluster::Ask(context.cluster->client(), context.selection);
     if (!now.ok()) return Fail(kExitError, base::StrCat("nothing was written: ", now.status().message()));
     revision_before_ = now->revision();
+    // Without them, the command would go to the cluster of this machine, where that revision means something else.
+    const std::string endpoints =
+        flags_->DiffersOnCommandLine("endpoints")
+            ? " --endpoints " + base::ShellWord(absl::StrJoin(session.options().endpoints, ","))
+            : "";
     (session.options().write_out == "json" ? session.err() : session.out())
         << "to take this back: kvctl undo --prefix " << Printable(base::ShellWord(prefix_))
-        << " --to-revision " << revision_before_ << " --exact" << std::endl;
+        << " --to-revision " << revision_before_ << " --exact" << endpoints << std::endl;
     return Success();
   }
 
