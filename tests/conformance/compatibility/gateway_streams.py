@@ -273,12 +273,27 @@ def orderly_stop(member):
         assert [client.close_code() for client in (watch, renewal, silent)] == [1000] * 3
 
 
+def progress_header(member):
+    def watch(connection, headers):
+        connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("quiet")}}), headers)
+        return connection.getresponse()
+
+    for interval, status in (("100m", 200), ("99m", 400), ("61S", 400), ("soon", 400), (None, 200)):
+        with contextlib.closing(http.client.HTTPConnection(member.endpoint, timeout=60)) as connection:
+            response = watch(connection, {"Kvd-Progress-Interval": interval} if interval else {})
+            assert response.status == status, (interval, response.read())
+            assert response.getheader("X-Accel-Buffering") == ("no" if interval == "100m" else None), interval
+            if interval == "100m":
+                revision = call(member, "kv/put", {"key": b64("beside")})[1]["header"]["revision"]
+                assert any(json.loads(response.readline())["result"]["header"]["revision"] == revision for _ in range(300))
+
+
 def main():
     args = testing.arguments(__doc__)
     with Cluster(args.implementation, 1, ["--bcrypt-cost=4"]) as cluster, Client(cluster.members[0], "/v3/watch") as late:
         late.socket.send('{"create_request":')
         begun = time.monotonic()
-        for part in (like_etcd, one_request, plain_http, bad_input, bounded_memory, logins):
+        for part in (like_etcd, one_request, plain_http, progress_header, bad_input, bounded_memory, logins):
             part(cluster.members[0])
             testing.step(part.__name__)
         origins(args)

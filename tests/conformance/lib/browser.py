@@ -139,7 +139,7 @@ def chromium(directory: str, home: str | None = None) -> Iterator[Browser]:
         yield browser
         messages = [entry["message"] for entry in browser.driver.get_log("browser")]
         # A member that is down, and requests without a login, are errors for the browser.
-        errors = [text for text in messages if "Failed to load resource" not in text and "WebSocket connection" not in text]
+        errors = [text for text in messages if "Failed to load resource" not in text]
         assert not errors, errors
     except AssertionError:
         browser.screenshot("failure")

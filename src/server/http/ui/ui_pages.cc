@@ -19,7 +19,7 @@ constexpr std::string_view kIndex = "index.html";
 // Keys and values are foreign text: nothing but the page's own files may run. The page asks the other members too.
 constexpr const char* kContentPolicy =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; "
-    "connect-src http: https: ws: wss:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+    "connect-src http: https:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const char* TypeOf(std::string_view name) {
   if (name.ends_with(".html")) return "text/html; charset=utf-8";
