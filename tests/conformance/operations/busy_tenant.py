@@ -1,6 +1,8 @@
 """A tenant above its rate waits, and holds up nobody else. The status names it before it has filled the archive's volume."""
+import contextlib
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -47,8 +49,13 @@ def stop(cluster):
         client.call(PUT, put_of("/slow/debt", 50 << 10))
         call = client.send(PUT, put_of("/slow/at-stop", 10))
         client.call(PUT, put_of("/other/key", 10))
-        member.stop()
+        member.signal(signal.SIGTERM)
+        for _ in range(2):  # a member that stops sends GOAWAY twice
+            with contextlib.suppress(http2.GoAway):
+                while call not in client.ended:
+                    client.read_frame()
         assert client.finish(call)[0], "the waiting write has a response"
+    member.ended()
     member.start()
     member.wait_healthy()
     testing.step("a stop fails no waiting write")
@@ -57,7 +64,7 @@ def stop(cluster):
 def filling(cluster):
     def warnings():
         problems = json.loads(cluster.kvctl("status", "-w", "json", check=False).stdout)["problems"]
-        return [problem["what"] for problem in problems if problem["code"] == "archiveNearlyFull"]
+        return [problem["message"] for problem in problems if problem["code"] == "archiveNearlyFull"]
 
     def names_the_writer():
         client.call(PUT, put_of("/busy/configmaps/state", 200 << 10))
