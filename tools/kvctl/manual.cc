@@ -211,12 +211,11 @@ Manual::Group TenantPages() {
           {"tenant add",
            "kvctl tenant add tenant-a --output /etc/kubernetes/pki\n"
            "kvctl tenant add tenant-b --max-bytes 4GiB --writes-per-second 500",
-           "A tenant is a user and a role NAME, the role's permission for the prefix /NAME/, and a limit "
-           "for\n"
-           "that prefix. With a cluster file, the command also issues the tenant's certificate. stdout has "
-           "only\n"
-           "the flags for kube-apiserver. If you repeat the command, it adds what is missing, changes the\n"
-           "limits that you name, and issues a new certificate."},
+           "A tenant is a user and a role NAME, the role's permission for the prefix /NAME/, and a limit\n"
+           "for that prefix. Unless you give other limits, a new tenant gets 1GiB, 1000 writes per second\n"
+           "and 1MiB per second. With a cluster file, the command also issues the tenant's certificate.\n"
+           "stdout has only the flags for kube-apiserver. If you repeat the command, it adds what is\n"
+           "missing, changes the limits that you name, and issues a new certificate."},
           {"tenant list", "kvctl tenant list"},
           {"tenant remove", "kvctl tenant remove tenant-a",
            "The command shows what it deletes, and asks. It refuses if the user, the role or the keys may "

@@ -67,9 +67,10 @@ class Host(contextlib.ExitStack):
         guide.expect_lines(beginning, shown.replace("9001", "…"), output)
         return output
 
-    def add(self, tenant, max_bytes):
-        """Returns the flags of its API server."""
-        return self.follow("$ kvctl tenant add", tenant, **{"1GiB": max_bytes}).split()
+    def add(self, tenant, max_bytes=None):
+        """Returns the flags of its API server. With `max_bytes`, it has no rate of bytes, so that a test can fill it quickly."""
+        fill = {"1GiB": f"{max_bytes} --bytes-per-second=0"} if max_bytes else {}
+        return self.follow("$ kvctl tenant add", tenant, **fill).split()
 
     def files(self, user):
         """Its CA, certificate and key."""

@@ -110,7 +110,7 @@ def main():
         planes, managers = {}, {}
         stack.callback(lambda: [plane.stop() for plane in planes.values()])
         for name in HOSTS:
-            planes[name] = start_plane(scratch, programs, name, host.add(name, "1GiB"))
+            planes[name] = start_plane(scratch, programs, name, host.add(name))
             managers[name] = stack.enter_context(Process(scratch, f"{name}-controllers", [
                 f"{programs}/kube-controller-manager", f"--kubeconfig={planes[name].context}", "--secure-port=0",
                 f"--controllers={CONTROLLERS}"]))
