@@ -153,7 +153,10 @@ TEST_F(SelfRepairTest, CopySkipsARemoval_TheCoreLearnsIt) {
 TEST_F(SelfRepairTest, WrongRequests_ReplaceNothing) {
   Start();
   const auto status = [&](const std::string& body) {
-    return cluster_->node(leader_).repair().Serve({"POST", std::string(peer_path::kCopy), body}).status;
+    return cluster_->node(leader_)
+        .repair()
+        .Serve({"POST", std::string(peer_path::kCopy), body}, /*applies_entries=*/true)
+        .status;
   };
   EXPECT_EQ(status(""), 400);
   EXPECT_EQ(status(base::StrCat("1 ", sick().member_id(), " send")), 400);
