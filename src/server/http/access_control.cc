@@ -98,6 +98,11 @@ bool IsPageOfMember(std::string_view page, const ClusterGate& cluster) {
                         [page](const auto& member) { return ListsOrigin(member.second.client_urls, page); });
 }
 
+// Browsers ask for these with an origin. They hold no data, and they tell the user what to do about a proxy that hides the host.
+bool IsScriptOfPage(const net::HttpRequest& request) {
+  return request.method == "GET" && request.path.starts_with("/ui/") && request.path.ends_with(".js");
+}
+
 void RefuseAccess(net::HttpCall& call, int status, std::string text) {
   call.Reply(
       {.status = status,
@@ -162,7 +167,7 @@ void ControlAccess(net::FrontDoor& door, AccessRules rules, const ClusterGate& c
       call->AddHeader("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE");
       call->AddHeader("Access-Control-Allow-Origin", is_open ? "*" : origin);
       call->AddHeader("Access-Control-Allow-Headers", "accept, content-type, authorization");
-    } else if (RefuseForeignPage(*call, rules, *log_limit)) {
+    } else if (!IsScriptOfPage(request) && RefuseForeignPage(*call, rules, *log_limit)) {
       return true;
     }
     if (request.method != "OPTIONS") return false;
