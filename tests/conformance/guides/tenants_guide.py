@@ -157,7 +157,7 @@ def main():
             other_limits(host)
         back_in_time(args, page, f"{scratch}/archived")
         small_disk(args, page, f"{scratch}/small")
-    page.names_only("kvctl status")
+    page.names_only("kvctl status", "kvctl top", "kvctl limit set")
     page.finish()
 
 
