@@ -28,10 +28,12 @@ def election(plane):
 
 
 def objects(plane):
-    """All but their resource versions, which an undo makes anew."""
+    """All but their resource versions, which an undo makes anew, and the time at which a controller has last seen them."""
     found = {}
     for one in json.loads(plane.kubectl("get", KINDS, "-A", "-o", "json"))["items"]:
         del one["metadata"]["resourceVersion"]
+        for condition in one.get("status", {}).get("conditions", []):
+            condition.pop("lastUpdateTime", None)
         found[one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"]] = one
     return found
 

@@ -156,7 +156,8 @@ def control_plane(scene):
     assert order.index("/k/replicasets/shop/web") < order.index("/k/pods/shop/web-1"), order
 
     reaction = {"/k/pods/shop/web-2": protobuf_object("Pod", "shop", "web-2")}
-    code, said = scene.answer_after(lambda: keys.put_all({**reaction, **lease("kube-system", "renewed")}), "yes\n",
+    orphan = {"/k/serviceaccounts/later/default": protobuf_object("ServiceAccount", "later", "default")}
+    code, said = scene.answer_after(lambda: keys.put_all({**reaction, **orphan, **lease("kube-system", "renewed")}), "yes\n",
                                     *exactly("/k/", revision), "--settle=0s")
     assert code == 0 and "since the plan was made: 1, such as /k/pods/shop/web-2" in said, said
     assert keys.values("/k/") == {**wanted, **reaction, **lease("kube-system", "renewed"), "/k/masterleases/10.0.0.1": b"running"}

@@ -3,11 +3,15 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <set>
 #include <utility>
 
+#include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "common/formats/write_limit.h"
 #include "output/tree.h"
+#include "undo/plan_writer.h"
 
 namespace kvd::ctl::undo {
 namespace {
@@ -30,6 +34,10 @@ absl::Status CheckOneDirectory(const std::string& prefix, const std::vector<Item
 
 bool HasResource(const LiveObjects& live, const Item& item, std::string_view resource) {
   return item.is_object && live.PlaceOf(item.key).resource == resource;
+}
+
+std::string NamespaceKeyOf(const Place& place) {
+  return base::StrCat(place.root, "namespaces/", place.name_space);
 }
 
 void WarnOfLostClaims(const LiveObjects& live, Plan& plan) {
@@ -61,7 +69,7 @@ bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std:
   // A mirror copies this key without its lease, and nobody would ever delete that copy.
   if (place.resource == "masterleases") return now.lease != 0;
   if (place.resource != "leases") return false;
-  const std::string own_namespace = base::StrCat(place.root, "namespaces/", place.name_space);
+  const std::string own_namespace = NamespaceKeyOf(place);
   return !selection.Contains(own_namespace) ||
          std::ranges::binary_search(state, own_namespace, {}, &Item::key);
 }
@@ -79,6 +87,35 @@ absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, s
                         [](const Item& item) { return item.action == Action::kDelete; });
   WarnOfLostClaims(live, plan);
   return CheckOneDirectory(selection.key(), plan.items);
+}
+
+absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selection, const PlanOptions& options,
+                           absl::Time not_before, Plan& plan) {
+  LiveObjects live(cluster, selection, options.etcd_prefix);
+  for (const Item& item : plan.items) live.NoteRoot(item.key);
+  std::set<std::string, std::less<>> deleted, made_again;  // the keys of namespaces
+  for (const Item& item : plan.items) {
+    if (item.action == Action::kDelete && HasResource(live, item, "namespaces")) deleted.insert(item.key);
+  }
+  if (deleted.empty() || !live.status().ok()) return live.status();
+  absl::SleepFor(not_before - base::SteadyNow());
+  Plan orphans;
+  absl::Status read = cluster.Read(selection, 0, [&](const Change& now) {
+    if (deleted.contains(now.key)) made_again.emplace(now.key);
+    if (!deleted.contains(NamespaceKeyOf(live.PlaceOf(now.key)))) return;
+    orphans.items.push_back({.key = std::string(now.key),
+                             .put = {},
+                             .action = Action::kDelete,
+                             .is_object = true,
+                             .note = "it was made in a namespace that the undo has deleted"});
+  });
+  if (!read.ok()) return read;
+  std::erase_if(orphans.items, [&](const Item& item) {
+    return made_again.contains(NamespaceKeyOf(live.PlaceOf(item.key)));
+  });
+  absl::Status written = WritePlan(cluster, options, orphans, [](size_t, size_t) {});
+  std::ranges::move(orphans.items, std::back_inserter(plan.items));
+  return written;
 }
 
 absl::StatusOr<Disturbed> FindDisturbed(const LiveCluster& cluster, const Selection& selection,
@@ -103,7 +140,7 @@ absl::StatusOr<Disturbed> FindDisturbed(const LiveCluster& cluster, const Select
     const auto entry = unseen.extract(now.key);
     if (!entry) return note(now.key, live.IsObject(now.key, now.value));
     const Item& item = *entry.mapped();
-    if (now.revision == (item.writes() ? item.revision_written : item.revision_now)) return;
+    if (now.revision == item.revision_now && !item.writes()) return;
     if (!should_be_there(item)) return note(now.key, item.is_object);
     const absl::StatusOr<std::string> value = item.Value();
     compared.Update(value.status());

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "undo/live_objects.h"
 #include "undo/plan.h"
 
@@ -26,6 +27,12 @@ bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std:
 // kFailedPrecondition if the prefix ends within a name, and so covers several, as /tenant-a does /tenant-ab/.
 absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, std::vector<Item> later,
                           Plan& plan);
+
+// For a plan that has been written. A controller that had not yet seen the end of a namespace may have made objects in it,
+// which Kubernetes would never delete. This deletes them, and adds them to the plan. If the plan has deleted a namespace, it
+// first waits until `not_before`, a time of base::SteadyNow. Errors: those of the cluster.
+absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selection, const PlanOptions& options,
+                           absl::Time not_before, Plan& plan);
 
 // The keys that others have created, changed or deleted since the plan was made.
 struct Disturbed {

@@ -100,11 +100,12 @@ class UndoCommand final : public Command {
     for (const std::string& warning : plan->warnings) session.err() << "Warning: " << warning << "\n";
     if (!dry_run_) {
       if (Exit written = AskAndWrite(session, past.revision, *plan); !written.ok()) return written;
-      if (Exit unknown = CompareAtEnd(session, *plan); !unknown.ok()) return unknown;
+      const absl::Time settled = base::SteadyNow() + settle_;
       if (const absl::Status seen = AwaitControllers(*context.cluster, context.selection, settle_, *plan);
           !seen.ok())
         return Fail(kExitError, base::StrCat("the keys are written, but it is not known whether they stay: ",
                                              seen.message()));
+      if (Exit unknown = FinishExactly(session, settled, *plan); !unknown.ok()) return unknown;
     }
     if (as_json) {
       ShowAsJson(past, *plan, session.out());
@@ -295,10 +296,12 @@ class UndoCommand final : public Command {
     return Success();
   }
 
-  Exit CompareAtEnd(Session& session, Plan& plan) {
+  Exit FinishExactly(Session& session, absl::Time settled, Plan& plan) {
     if (!options_.exact) return Success();
     const SourceContext& context = source_.context();
-    absl::StatusOr<Disturbed> found = FindDisturbed(*context.cluster, context.selection, options_, plan);
+    const absl::Status deleted = DeleteOrphans(*context.cluster, context.selection, options_, settled, plan);
+    absl::StatusOr<Disturbed> found =
+        deleted.ok() ? FindDisturbed(*context.cluster, context.selection, options_, plan) : deleted;
     if (!found.ok()) {
       return Fail(kExitError, base::StrCat("the keys are written, but they could not be compared: ",
                                            found.status().message()));
