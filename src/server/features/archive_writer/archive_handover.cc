@@ -81,7 +81,7 @@ void ArchiveHandover::ListProblems(const Problems::Add& add) const {
               "needs "
               "a new target.");
   } else if (LeaderNeglectsArchive()) {
-    add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
+    add("archiveStopped", "finds that the leader is etcd, which does not write the backup archive",
         "A voter with --backup-to becomes the leader once it reaches all voters. To move the leadership at "
         "once, run `kvctl move-leader`.");
   } else if (HasOnlyTarget()) {
