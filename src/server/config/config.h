@@ -162,7 +162,6 @@ struct Notice {
 // A reason to refuse the start.
 struct Problem {
   std::string message;
-  bool is_conflict = false;  // it depends on several settings, so that a further one may solve it
 };
 
 struct EffectiveSetting {

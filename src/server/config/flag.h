@@ -27,7 +27,7 @@ struct Draft {
   std::vector<Notice> warnings;
   std::vector<Problem> problems;
 
-  void Refuse(std::string message) { problems.push_back({std::move(message), false}); }
+  void Refuse(std::string message) { problems.push_back({std::move(message)}); }
 };
 
 inline constexpr uint64_t kMaxRequestBytes = uint64_t{1} << 31;

@@ -55,8 +55,7 @@ void CheckPort(const Port& port, bool may_lack_tls, ParseResult& settings) {
   if (const std::string filter = FilterOf(port); !filter.empty() && !DemandsCertificate(port.tls)) {
     settings.problems.push_back({base::StrCat(filter, " would keep nobody out, because the ", port.side,
                                               " port demands no certificate; set --", port.prefix,
-                                              "trusted-ca-file, or remove ", filter),
-                                 true});
+                                              "trusted-ca-file, or remove ", filter)});
   }
   const std::string request = RequestForTls(port);
   if (request.empty()) return;
@@ -64,8 +63,7 @@ void CheckPort(const Port& port, bool may_lack_tls, ParseResult& settings) {
   if (!may_lack_tls && (!port.has_tls || !settings.Given(port.ListenFlag())) && !port.plain.empty()) {
     settings.problems.push_back(
         {base::StrCat(request, " would not protect the ", port.side, " port, because ", Join(port.plain),
-                      " has no TLS; give --", port.ListenFlag(), " an https URL, or remove ", request),
-         true});
+                      " has no TLS; give --", port.ListenFlag(), " an https URL, or remove ", request)});
     return;
   }
   for (const Url& url : port.plain) {
@@ -96,8 +94,7 @@ void CheckSelfSignedPeers(ParseResult& settings) {
     return;
   settings.problems.push_back(
       {"--peer-client-cert-auth cannot verify the certificates of --peer-auto-tls; set --peer-cert-file, "
-       "--peer-key-file and --peer-trusted-ca-file, or remove --peer-client-cert-auth",
-       true});
+       "--peer-key-file and --peer-trusted-ca-file, or remove --peer-client-cert-auth"});
 }
 
 }  // namespace

@@ -42,11 +42,7 @@ class Validator {
 
   template <typename... Pieces>
   void Wrong(const Pieces&... pieces) {
-    problems_.push_back({base::StrCat(pieces...), false});
-  }
-  template <typename... Pieces>
-  void Conflict(const Pieces&... pieces) {
-    problems_.push_back({base::StrCat(pieces...), true});
+    problems_.push_back({base::StrCat(pieces...)});
   }
 
   const Config& config_;
@@ -66,9 +62,9 @@ void Validator::CheckLogging() {
   if (outputs.empty()) Wrong("--log-outputs: at least one output is needed");
   if (!config_.enable_log_rotation) return;
   const auto files = std::count_if(outputs.begin(), outputs.end(), base::IsLogFile);
-  if (files > 1) Conflict("--enable-log-rotation requires a single file path in --log-outputs; got several");
+  if (files > 1) Wrong("--enable-log-rotation requires a single file path in --log-outputs; got several");
   if (files == 0 && outputs.size() == 1 && outputs[0] != "systemd/journal") {
-    Conflict("--enable-log-rotation requires a single file path in --log-outputs; none was given");
+    Wrong("--enable-log-rotation requires a single file path in --log-outputs; none was given");
   }
 }
 
@@ -80,7 +76,7 @@ void Validator::CheckAddresses() {
     Wrong("--listen-client-urls must not be empty");
   if (config_.advertise_peer_urls.empty()) Wrong("--initial-advertise-peer-urls must not be empty");
   if (config_.advertise_client_urls.empty()) {
-    Conflict("--advertise-client-urls is required when --listen-client-urls is set explicitly");
+    Wrong("--advertise-client-urls is required when --listen-client-urls is set explicitly");
   }
   for (const auto& [flag, urls] : {std::pair("listen-peer-urls", &config_.listen_peer_urls),
                                    std::pair("listen-client-urls", &config_.listen_client_urls),
@@ -108,8 +104,8 @@ void Validator::CheckTimes() {
   if (election == 0) {
     Wrong("--election-timeout must be >0 (set to 0ms)");
   } else if (heartbeat > election / 5) {
-    Conflict("--election-timeout[", election, "ms] should be at least as 5 times as --heartbeat-interval[",
-             heartbeat, "ms]");
+    Wrong("--election-timeout[", election, "ms] should be at least as 5 times as --heartbeat-interval[",
+          heartbeat, "ms]");
   }
   if (config_.leader_priority_delay < std::chrono::seconds(1) ||
       config_.leader_priority_delay > std::chrono::hours(1)) {
@@ -144,7 +140,7 @@ void Validator::CheckIntervals() {
 
 void Validator::CheckLimits() {
   if (config_.features.lease_checkpoint_persist && !config_.features.lease_checkpoint) {
-    Conflict("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint");
+    Wrong("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint");
   }
   if (config_.scrub_rate != 0 && config_.scrub_rate < (uint64_t{64} << 10)) {
     Wrong("--scrub-rate must be 0 or at least 64KiB (set to ", config_.scrub_rate, " bytes per second)");
@@ -180,11 +176,11 @@ void Validator::CheckTlsVersions() {
   const int low = number("--tls-min-version", config_.tls_min_version, 12);
   const int high = number("--tls-max-version", config_.tls_max_version, 13);
   if (low > high) {
-    Conflict("min version (", config_.tls_min_version, ") is greater than max version (",
-             config_.tls_max_version, ")");
+    Wrong("min version (", config_.tls_min_version, ") is greater than max version (",
+          config_.tls_max_version, ")");
   }
   if (low == 13 && !config_.cipher_suites.empty()) {
-    Conflict("--cipher-suites: cipher suites cannot be configured when only TLS1.3 is enabled");
+    Wrong("--cipher-suites: cipher suites cannot be configured when only TLS1.3 is enabled");
   }
 }
 
@@ -192,13 +188,13 @@ std::vector<Problem> Validator::Run() {
   CheckLogging();
   CheckAddresses();
   for (const absl::Status& status : CheckBootstrap(config_)) {
-    if (!status.ok()) Conflict(status.message());
+    if (!status.ok()) Wrong(status.message());
   }
   CheckTimes();
   CheckIntervals();
   CheckLimits();
   CheckTlsVersions();
-  if (const absl::Status tls = CheckTls(config_); !tls.ok()) Conflict(tls.message());
+  if (const absl::Status tls = CheckTls(config_); !tls.ok()) Wrong(tls.message());
   if (const absl::Status checks = ValidateSkippedChecks(config_); !checks.ok()) Wrong(checks.message());
   return std::move(problems_);
 }
