@@ -46,12 +46,6 @@ std::string BaseName(const std::string& key) {
   return key.substr(key.rfind('/') + 1);
 }
 
-// A string of an object; empty if it is missing or not a string.
-std::string TextOf(const base::Json& object, std::string_view name) {
-  const auto value = object.find(name);
-  return value != object.end() && value->is_string() ? value->get<std::string>() : std::string();
-}
-
 struct Answer {
   uint64_t index = 0;
   base::Json body;
@@ -77,7 +71,7 @@ class V2Discovery final : public DiscoveryService {
   absl::StatusOr<std::string> Size() override {
     auto answer = Ask("GET", "/_config/size", "quorum=false&recursive=false&sorted=false", "", kRequestLimit);
     if (!answer.ok()) return answer.status();
-    std::string size = TextOf(answer->body["node"], "value");
+    std::string size = base::GetString(answer->body["node"], "value");
     if (size.empty()) return BadEndpoint("its response has no size");
     return size;
   }
@@ -91,7 +85,7 @@ class V2Discovery final : public DiscoveryService {
     const auto nodes = directory.find("nodes");
     if (nodes == directory.end()) return listing;  // no member has registered yet
     for (const base::Json& node : *nodes) {
-      Entry entry{BaseName(TextOf(node, "key")), TextOf(node, "value"), 0};
+      Entry entry{BaseName(base::GetString(node, "key")), base::GetString(node, "value"), 0};
       if (entry.id == "_config") continue;
       const auto created = node.find("createdIndex");
       if (created == node.end() || !created->is_number_unsigned()) {
@@ -193,7 +187,7 @@ absl::StatusOr<Answer> V2Discovery::Read(const net::PeerResponse& response, bool
   if (!json.ok() || !json->is_object())
     return BadEndpoint(base::StrCat("HTTP status ", response.status, ", and the body is no JSON"));
   if (!good) {
-    const std::string text = TextOf(*json, "message");
+    const std::string text = base::GetString(*json, "message");
     const std::string message =
         base::StrCat("discovery: ", text.empty() ? "no reason given" : text, " (", url_, ")");
     int64_t code = 0;

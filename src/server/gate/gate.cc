@@ -74,12 +74,6 @@ bool HasRecoveryToken(const net::CallContext& call) {
   return local && local->for_recovery;
 }
 
-ApplyOutcome RefusedBeforeLog(Error error) {
-  ApplyOutcome outcome;
-  outcome.error = error;
-  return outcome;
-}
-
 }  // namespace
 
 std::optional<std::string_view> TokenOf(const net::CallContext& call) {

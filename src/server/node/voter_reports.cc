@@ -24,10 +24,6 @@ base::Nanos VoterReports::Voter::FailingFor(base::Nanos start, base::Nanos now) 
   return std::max(failed_at - std::max(*failing_since, start), base::Nanos(0));
 }
 
-base::Nanos VoterReports::Now() const {
-  return core_.executors.consensus.clock().Monotonic();
-}
-
 std::map<uint64_t, VoterReports::Voter> VoterReports::Copy() const {
   const base::MutexLock lock(mutex_);
   return published_;

@@ -55,7 +55,7 @@ class VoterReports {
 
  private:
   void OnResponse(uint64_t id, base::Nanos asked_at, const absl::StatusOr<PeerAnswer>& response);
-  base::Nanos Now() const;
+  base::Nanos Now() const { return core_.executors.consensus.clock().Monotonic(); }
 
   const NodeCore core_;
   const EpochKeeper& epoch_;

@@ -24,12 +24,6 @@ constexpr base::Nanos kCatchUpLimit = std::chrono::milliseconds(100);
 constexpr base::Nanos kConfChangeRetry = std::chrono::milliseconds(20);
 constexpr base::Nanos kTransferPoll = std::chrono::milliseconds(10);
 
-ApplyOutcome Refused(Error error) {
-  ApplyOutcome outcome;
-  outcome.error = error;
-  return outcome;
-}
-
 }  // namespace
 
 Replica::Replica(Options options, Executors executors, const StateMachine& machine, wal::Wal& wal,
@@ -108,11 +102,11 @@ void Replica::Propose(const RequestView& request, const Caller& caller, ApplyCal
   if (driver_.commit() > applier_.applied_index() + factor * kMaxApplyGap ||
       proposals_.bytes() > factor * options_.max_pending_bytes || KVD_BUGGIFY("node/refuse early")) {
     KVD_PROBE("node/too many requests");
-    return done(Refused(Error::kTooManyRequests));
+    return done(RefusedBeforeLog(Error::kTooManyRequests));
   }
   std::string buffer;
   const std::optional<std::string_view> canonical = CanonicalRequest(request, &buffer);
-  if (!canonical) return done(Refused(Error::kInternal));
+  if (!canonical) return done(RefusedBeforeLog(Error::kInternal));
   Submit(request.field(), *canonical, caller, {.of_client = true}, std::move(done), requester);
 }
 
@@ -127,8 +121,9 @@ void Replica::Submit(RequestField field, std::string_view request, const Caller&
                      ApplyCallback done, Requester requester) {
   proposal.id = ids_.Next();
   std::string data = EncodeLogEntry(proposal.id, field, request, caller);
-  if (stopped()) return done(Refused(Error::kStopped));
-  if (data.size() > options_.settings.max_request_bytes) return done(Refused(Error::kRequestTooLarge));
+  if (stopped()) return done(RefusedBeforeLog(Error::kStopped));
+  if (data.size() > options_.settings.max_request_bytes)
+    return done(RefusedBeforeLog(Error::kRequestTooLarge));
   proposals_.Add(proposal.id, Now(), std::move(done), field, data.size(), requester);
   proposal.data = base::SharedBytes(std::move(data));
   driver_.Propose(std::move(proposal));
@@ -141,7 +136,7 @@ void Replica::ProposeConfChange(raft::ConfChange change, std::function<Error()> 
 }
 
 void Replica::TryConfChange(raft::ConfChange change, std::function<Error()> check, base::Nanos deadline) {
-  auto refuse = [this, id = change.id](Error error) { proposals_.Complete(id, Refused(error)); };
+  auto refuse = [this, id = change.id](Error error) { proposals_.Complete(id, RefusedBeforeLog(error)); };
   if (Error error = check(); error != Error::kOk) return refuse(error);
   driver_.ProposeConfChange(
       change, [this, change, check = std::move(check), deadline, refuse](raft::ProposeResult result) {

@@ -38,6 +38,12 @@ struct ApplyOutcome {
   }
 };
 
+inline ApplyOutcome RefusedBeforeLog(Error error) {
+  ApplyOutcome outcome;
+  outcome.error = error;
+  return outcome;
+}
+
 using ApplyCallback = absl::AnyInvocable<void(ApplyOutcome&&)>;
 
 }  // namespace kvd::server

@@ -17,16 +17,12 @@ constexpr uint32_t kTypeField = 1;
 constexpr uint32_t kKvField = 2;
 constexpr uint32_t kPrevKvField = 3;
 
-size_t BytesFieldSize(size_t n) {
-  return 1 + base::VarintSize(n) + n;
-}
-
 base::SharedBytes Encode(const storage::Event& event, std::string_view previous) {
   const bool is_delete = event.type == storage::Event::Type::kDelete;
-  const size_t body = (is_delete ? 2 : 0) + BytesFieldSize(event.kv.size()) +
-                      (previous.empty() ? 0 : BytesFieldSize(previous.size()));
+  const size_t body = (is_delete ? 2 : 0) + base::BytesFieldSize(event.kv.size()) +
+                      (previous.empty() ? 0 : base::BytesFieldSize(previous.size()));
   std::string out;
-  out.reserve(BytesFieldSize(body));
+  out.reserve(base::BytesFieldSize(body));
   base::AppendLength(out, kEventsField, body);
   if (is_delete) AppendInt64Field(out, kTypeField, 1);
   AppendBytesField(out, kKvField, event.kv.view());

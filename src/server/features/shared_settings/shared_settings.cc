@@ -71,10 +71,6 @@ void SharedSettings::SetArchive(Archive archive) {
   AddSetting("backup-sync-interval", DurationText(settings.backup_sync_interval), own_);
 }
 
-base::Nanos SharedSettings::Now() const {
-  return core_.executors.consensus.clock().Monotonic();
-}
-
 kvdpb::Duties SharedSettings::Own() const {
   kvdpb::Duties own = own_;
   own.set_writer(writer());

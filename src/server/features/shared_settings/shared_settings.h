@@ -61,7 +61,7 @@ class SharedSettings {
   }
 
  private:
-  base::Nanos Now() const;
+  base::Nanos Now() const { return core_.executors.consensus.clock().Monotonic(); }
 
   const NodeCore core_;
   const VoterReports& reports_;

@@ -82,10 +82,6 @@ void Failover::OnMembership() {
   });
 }
 
-base::Nanos Failover::Now() const {
-  return core_.executors.background.clock().Monotonic();
-}
-
 bool Failover::HasWrongData() const {
   return parts_.integrity.trust() == Trust::kDiffers || parts_.repair.wanted();
 }

@@ -71,7 +71,7 @@ class Failover {
 
  private:
   void LoadSuccession();
-  base::Nanos Now() const;
+  base::Nanos Now() const { return core_.executors.background.clock().Monotonic(); }
   bool HasWrongData() const;
   std::string Refusal() const;
   kvdpb::Standing OwnStatusMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -28,10 +28,6 @@ bool Archives(const kvdpb::Report& report) {
 
 }  // namespace
 
-base::Nanos Handover::Now() const {
-  return core_.executors.consensus.clock().Monotonic();
-}
-
 void Handover::Replace(uint64_t leader, Done done) {
   core_.executors.consensus.Post([this, leader, then = std::move(done)]() mutable {
     if (!KVD_MUTANT("successor_is_not_asked")) reports_.Ask();

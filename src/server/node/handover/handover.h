@@ -47,7 +47,7 @@ class Handover {
  private:
   void AwaitReports(uint64_t leader, base::Nanos deadline, Done done);
   NextLeader DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const;
-  base::Nanos Now() const;
+  base::Nanos Now() const { return core_.executors.consensus.clock().Monotonic(); }
 
   const NodeCore core_;
   const ServiceState& service_;

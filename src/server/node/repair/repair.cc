@@ -36,10 +36,6 @@ Repair::Repair(const NodeCore& core, const Parts& parts, MemberDisk& disk, std::
       unusable_(std::move(unusable)),
       record_(ReadRepairRecord(disk.file_system(), disk.options())) {}
 
-base::Nanos Repair::Now() const {
-  return core_.executors.background.clock().Monotonic();
-}
-
 std::string Repair::damage() const {
   if (!core_.store.failure().empty()) return {};
   if (std::string found = core_.store.damage(); !found.empty() || !core_.replica.applier().halted())

@@ -63,7 +63,7 @@ class Repair {
   void EndAttempt(std::string why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetObstacle(std::string why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool DataAreInDoubt() const;
-  base::Nanos Now() const;
+  base::Nanos Now() const { return core_.executors.background.clock().Monotonic(); }
 
   const NodeCore core_;
   const Parts parts_;

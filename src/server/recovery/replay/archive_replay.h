@@ -19,7 +19,6 @@
 #include "server/recovery/restore/restored_member.h"
 
 namespace kvd::base {
-class Executor;
 class FileSystem;
 }  // namespace kvd::base
 
