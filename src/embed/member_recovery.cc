@@ -1,7 +1,6 @@
 // The functions of kvd::Member that prepare the data directory of a stopped member.
 #include <memory>
 #include <string>
-#include <utility>
 
 #include "client/connection.h"
 #include "client/waits.h"

@@ -1,6 +1,5 @@
 #include "hints.h"
 
-#include <optional>
 #include <utility>
 
 #include "base/strings.h"

@@ -7,7 +7,6 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/url_parts.h"

@@ -5,7 +5,6 @@
 
 #include "absl/time/clock.h"
 #include "base/file_system.h"
-#include "base/hex.h"
 #include "base/io_error.h"
 #include "base/log.h"
 #include "base/output_path.h"

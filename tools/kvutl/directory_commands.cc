@@ -1,7 +1,6 @@
 // export, check, defrag, migrate: the commands about data directories.
 #include <algorithm>
 #include <filesystem>
-#include <utility>
 
 #include "absl/strings/str_split.h"
 #include "backup_hash.h"

@@ -1,7 +1,6 @@
 #include "etcd_defrag.h"
 
 #include <filesystem>
-#include <memory>
 #include <string_view>
 #include <system_error>
 #include <vector>

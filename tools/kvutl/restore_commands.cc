@@ -1,7 +1,6 @@
 // recover, restore and snapshot restore: a member with the state of a backup file, or of any point in time of an archive.
 #include <memory>
 #include <optional>
-#include <utility>
 
 #include "archive_flags.h"
 #include "archive_verify.h"

@@ -1,5 +1,4 @@
 // version, completion.
-#include "base/strings.h"
 #include "command.h"
 #include "completion.h"
 #include "server/membership/version.h"

@@ -4,7 +4,6 @@
 // Threads: see server/api/services.h. Ownership: borrows the gate.
 #pragma once
 
-#include <memory>
 #include <string_view>
 
 #include "net/grpc_call.h"

@@ -1,6 +1,5 @@
 #include "server/api/services.h"
 
-#include <atomic>
 #include <utility>
 
 #include "net/method_table.h"

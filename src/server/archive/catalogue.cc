@@ -1,7 +1,6 @@
 #include "server/archive/catalogue.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "base/strings.h"
 

@@ -4,7 +4,6 @@
 // damaged file. IsUnreadable (target.h) tells errors of one file from those of the target.
 #pragma once
 
-#include <cstdint>
 #include <string>
 
 #include "absl/functional/function_ref.h"

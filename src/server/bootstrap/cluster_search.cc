@@ -4,7 +4,6 @@
 #include <chrono>
 #include <utility>
 
-#include "base/log.h"
 #include "base/strings.h"
 
 namespace kvd::server::bootstrap_internal {

@@ -6,7 +6,6 @@
 #include <chrono>
 
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "server/bootstrap/bootstrap.h"

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
-
 namespace kvd::server::bootstrap_internal {
 
 const std::vector<std::string>& UrlMatcher::Addresses(const std::string& host) {

@@ -16,7 +16,6 @@
 #include "base/strings.h"
 #include "server/config/flag.h"
 #include "server/config/ignored_settings.h"
-#include "server/config/input_text.h"
 #include "server/config/yaml_tree.h"
 
 namespace kvd::server::config_internal {

@@ -1,6 +1,6 @@
 #include "server/disk/database_import.h"
 
-#include "base/strings.h"
+#include "base/log.h"
 #include "server/disk/conf_state_codec.h"
 
 namespace kvd::server {

@@ -13,7 +13,6 @@
 // read.
 #pragma once
 
-#include <cstdint>
 #include <memory>
 #include <string>
 

@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <optional>
-#include <string>
 #include <utility>
 
 #include "base/log.h"
-#include "base/strings.h"
 #include "common/formats/parse_request.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "membershippb/membership.pb.h"

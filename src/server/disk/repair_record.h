@@ -10,11 +10,9 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/clock.h"
 #include "server/disk/disk_options.h"
 #include "server/membership/member_entry.h"
 #include "server/membership/peers_file.h"

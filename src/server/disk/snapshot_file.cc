@@ -1,7 +1,6 @@
 #include "server/disk/snapshot_file.h"
 
 #include <memory>
-#include <utility>
 
 #include "base/file_system.h"
 #include "server/disk/snapshot_records.h"

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "server/gate/gate.h"
-#include "server/lease/lease_record.h"
 #include "server/node/node.h"
 #include "server/replica/permission.h"
 

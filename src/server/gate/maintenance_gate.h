@@ -6,13 +6,11 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string_view>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
-#include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/durations.h"
 #include "common/errors/error.h"

@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/executor.h"
-#include "base/hex.h"
+#include "base/log.h"
 #include "kvdpb/usage.pb.h"
 #include "net/front_door.h"
 #include "net/http_call.h"

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstddef>
-#include <memory>
 
 #include "net/front_door.h"
 #include "server/config/config.h"

@@ -4,9 +4,6 @@
 // Thread-safety: RunMember once, from the process's first thread, before any other is started.
 #pragma once
 
-#include <string>
-#include <vector>
-
 #include "base/log.h"
 #include "server/config/config.h"
 

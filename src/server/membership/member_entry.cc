@@ -4,11 +4,9 @@
 
 #include <algorithm>
 
-#include "absl/strings/numbers.h"
 #include "base/bytes.h"
 #include "base/hex.h"
 #include "base/json.h"
-#include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/json.h"
 

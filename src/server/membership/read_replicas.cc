@@ -1,7 +1,6 @@
 #include "server/membership/read_replicas.h"
 
 #include <algorithm>
-#include <map>
 #include <string>
 
 #include "base/log.h"

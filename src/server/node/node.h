@@ -34,7 +34,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "base/executor.h"
 #include "server/auth/auth_store.h"

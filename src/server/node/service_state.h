@@ -13,8 +13,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <optional>
-#include <string_view>
 #include <vector>
 
 #include "absl/functional/function_ref.h"

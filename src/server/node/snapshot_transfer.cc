@@ -1,6 +1,5 @@
 #include "server/node/snapshot_transfer.h"
 
-#include <algorithm>
 #include <functional>
 #include <utility>
 #include <vector>

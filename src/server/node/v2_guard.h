@@ -10,7 +10,6 @@
 // Thread-safe. Ownership: borrows the file system and the clock.
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>

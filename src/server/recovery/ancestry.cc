@@ -1,7 +1,6 @@
 #include "server/recovery/ancestry.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"

@@ -4,14 +4,12 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
-#include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "base/check.h"
 #include "base/lent_thread.h"
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/sites.h"
-#include "base/strings.h"
 #include "common/formats/parse_request.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "etcdserverpb/raft_internal.pb.h"

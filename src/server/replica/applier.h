@@ -12,14 +12,10 @@
 #include <deque>
 #include <functional>
 #include <memory>
-#include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/functional/any_invocable.h"
-#include "absl/status/statusor.h"
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/thread_role.h"

@@ -8,7 +8,6 @@
 #include "common/formats/parse_request.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "server/lease/lessor.h"
-#include "server/requests/kv_requests.h"
 
 namespace kvd::server {
 namespace {

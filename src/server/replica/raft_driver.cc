@@ -1,7 +1,6 @@
 #include "server/replica/raft_driver.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"

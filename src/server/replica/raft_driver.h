@@ -23,7 +23,6 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
-#include "absl/status/statusor.h"
 #include "base/executor.h"
 #include "base/metrics.h"
 #include "base/mutex.h"

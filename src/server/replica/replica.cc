@@ -1,9 +1,7 @@
 #include "server/replica/replica.h"
 
-#include <algorithm>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "base/log.h"
 #include "base/mutant.h"

@@ -1,7 +1,6 @@
 #include "server/requests/kv_requests.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"

@@ -6,7 +6,6 @@
 #include "server/bootstrap/founding_rules.h"
 #include "server/config/start_checks.h"
 #include "server/disk/lost_log_marker.h"
-#include "server/disk/repair_record.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
 #include "server/membership/renamed_data/renames.h"

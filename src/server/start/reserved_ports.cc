@@ -1,7 +1,6 @@
 #include "server/start/reserved_ports.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "base/strings.h"

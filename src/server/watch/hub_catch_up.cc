@@ -11,7 +11,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/check.h"
 #include "base/memory_budget.h"
 #include "base/mutant.h"
 #include "base/sites.h"

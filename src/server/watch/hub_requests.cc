@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <chrono>
 
-#include "base/check.h"
 #include "base/mutant.h"
 #include "base/sites.h"
 #include "etcdserverpb/rpc.pb.h"

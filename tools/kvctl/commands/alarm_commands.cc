@@ -1,5 +1,4 @@
 // alarm list and disarm.
-#include "base/strings.h"
 #include "command.h"
 #include "etcdserverpb/rpc.pb.h"
 

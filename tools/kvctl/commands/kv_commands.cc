@@ -1,6 +1,5 @@
 // put, get, del, compaction.
 #include "absl/time/clock.h"
-#include "base/strings.h"
 #include "command.h"
 #include "commands/kv_requests.h"
 #include "etcdserverpb/rpc.pb.h"

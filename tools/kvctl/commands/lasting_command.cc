@@ -1,7 +1,6 @@
 #include "commands/lasting_command.h"
 
 #include <chrono>
-#include <string>
 #include <utility>
 
 #include "absl/time/clock.h"

@@ -1,7 +1,6 @@
 #include "commands/line_parser.h"
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "flag_set.h"

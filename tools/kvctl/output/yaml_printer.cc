@@ -1,5 +1,4 @@
 // The format yaml, in which Kubernetes objects are readable.
-#include <utility>
 
 #include "common/kubernetes/object.h"
 #include "go_format.h"

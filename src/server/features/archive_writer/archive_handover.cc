@@ -1,11 +1,9 @@
 #include "server/features/archive_writer/archive_handover.h"
 
 #include <algorithm>
-#include <map>
 
 #include "base/backoff.h"
 #include "base/log.h"
-#include "base/strings.h"
 #include "server/node/service_state.h"
 
 namespace kvd::server {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <atomic>
 #include <charconv>
-#include <functional>
 #include <memory>
 #include <string_view>
 #include <utility>

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "absl/functional/any_invocable.h"
-#include "common/errors/error.h"
 #include "server/membership/cluster.h"
 #include "server/node/peers/cluster_access.h"
 

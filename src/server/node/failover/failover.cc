@@ -6,7 +6,6 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/disk/log_membership.h"
-#include "server/membership/initial_members.h"
 #include "server/node/cluster/epoch_keeper.h"
 #include "server/node/cluster/own_membership.h"
 #include "server/node/cluster/silent_peers.h"

@@ -7,7 +7,6 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
-#include "base/strings.h"
 #include "common/health/condition.h"
 #include "kvdpb/care.pb.h"
 #include "server/node/service_state.h"

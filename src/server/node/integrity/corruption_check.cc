@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "base/log.h"
 #include "base/sites.h"
 #include "base/strings.h"

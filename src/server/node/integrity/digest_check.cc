@@ -3,12 +3,10 @@
 #include <algorithm>
 #include <chrono>
 #include <string>
-#include <utility>
 
 #include "base/backoff.h"
 #include "base/log.h"
 #include "base/sites.h"
-#include "base/strings.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/peers/peer_paths.h"
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <chrono>
 
-#include "base/log.h"
 #include "base/mix_bits.h"
 #include "server/auth/auth_store.h"
 #include "server/disk/conf_state_codec.h"

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "base/log.h"
-#include "base/strings.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/replica/comparison_mark.h"

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "base/executor.h"
 #include "base/log.h"
 #include "net/client/http_client.h"

@@ -1,6 +1,5 @@
 #include "server/observability/audit/audit_log.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_format.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/bytes.h"
 #include "base/hex.h"
 #include "kvdpb/trace.pb.h"
 #include "net/grpc_call.h"

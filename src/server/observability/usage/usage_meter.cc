@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/protobuf_wire.h"
-#include "base/strings.h"
 #include "net/call_observer.h"
 #include "net/method_table.h"
 #include "server/gate/gate.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <limits>
 #include <map>
 #include <memory>
 #include <utility>
@@ -13,7 +12,6 @@
 #include "base/strings.h"
 #include "server/archive/epochs.h"
 #include "server/archive/files.h"
-#include "server/disk/conf_state_codec.h"
 #include "server/disk/database_import.h"
 #include "server/disk/databases.h"
 #include "server/membership/cluster.h"
