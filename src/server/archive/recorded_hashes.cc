@@ -35,18 +35,18 @@ std::string DifferenceTo(const RecordedHash& hash, const storage::Store& store) 
 std::optional<uint32_t> HashOfChanges(const storage::Store& store, int64_t after, int64_t revision) {
   uint32_t crc = 0;
   for (int64_t next = after + 1; next <= revision;) {
-    const storage::EventHistory epoch =
+    const storage::EventHistory history =
         store.Events(base::KeyInterval::All(), {.from_revision = next, .to_revision = revision});
     // A sweep may have removed deletions at the compact revision itself.
-    if (epoch.error != storage::StoreError::kNone || epoch.compact_revision >= next ||
-        epoch.next_revision <= next) {
+    if (history.error != storage::StoreError::kNone || history.compact_revision >= next ||
+        history.next_revision <= next) {
       return std::nullopt;
     }
-    for (const storage::Event& event : epoch.events) {
+    for (const storage::Event& event : history.events) {
       const char type = static_cast<char>(event.type);
       crc = base::Crc32c(base::Crc32c(crc, std::string_view(&type, 1)), event.kv.view());
     }
-    next = epoch.next_revision;
+    next = history.next_revision;
   }
   return crc;
 }

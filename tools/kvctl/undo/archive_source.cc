@@ -67,11 +67,11 @@ class JournalFiller final : public server::ReplayObserver {
     const auto interval = base::KeyInterval::FromRequest(selection_.key(), selection_.range_end());
     for (int64_t next = first + 1; next <= store.current_revision();) {
       if (absl::Status on = Scratch::GoOn(); !on.ok()) return on;
-      const storage::EventHistory epoch = store.Events(interval, {.from_revision = next});
-      if (epoch.error != storage::StoreError::kNone)
+      const storage::EventHistory history = store.Events(interval, {.from_revision = next});
+      if (history.error != storage::StoreError::kNone)
         return absl::DataLossError("the key history in a base backup cannot be read");
-      for (const storage::Event& event : epoch.events) OnChange(event, "");
-      next = epoch.next_revision;
+      for (const storage::Event& event : history.events) OnChange(event, "");
+      next = history.next_revision;
     }
     return absl::OkStatus();
   }
