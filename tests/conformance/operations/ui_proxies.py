@@ -21,7 +21,7 @@ from lib.firefox import firefox
 from lib.stored_keys import Keys
 from lib.web_proxies import Tunnel, caddy, haproxy, nginx
 from operations.ui import INTRUDER, other_site
-from operations.ui_live import HEALTHY, repeating
+from operations.ui_live import repeating
 
 HOST = "10.77.0.1"  # browsers send no Sec-Fetch headers to it without TLS
 UPGRADE = 'proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection "upgrade";'
@@ -51,7 +51,7 @@ def works(cluster, browser, proxy, origin):
     browser.await_text("This key was deleted")
     assert len(browser.rows("History")) == 4 and "/v3/watch" not in browser.calls(), "the page has begun another watch"
     browser.click("Cluster")
-    browser.await_text(HEALTHY, without="The plots lack")
+    browser.await_text("The cluster", "leader", "uptime", without="The plots lack")
     testing.step(f"the page works at {origin}, behind {proxy}")
 
 

@@ -116,6 +116,7 @@ def commands(cluster, browser):
     keys.delete(key)
     keys.put(key, protobuf_object("ConfigMap", "shop", "settings", uid="second"))
     browser.open(f"{page_of(cluster.members[0])}#/key/{key}")
+    browser.await_text("shown", "whole history")
     browser.click("show")
     browser.await_text("A new object has this name now")
     browser.run("document.querySelector('.value pre').focus()")
@@ -137,6 +138,7 @@ def keyboard(cluster, browser):
     for i in range(30):
         keys.put("/typed/key", str(i))
     browser.open(f"{page}#/key//typed/key")
+    browser.await_text("shown", "20 rows")
     browser.click("show")
     for text, then, around in (("Follow the key", "Version 30", ".value"), ("Older", "version 1\t", ".split")):
         focus_on(browser, text)

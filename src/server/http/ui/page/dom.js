@@ -104,7 +104,7 @@ const short = (number) => (number >= 10 ? String(Math.round(number)) : number.to
 
 export function bytesText(bytes) {
   let unit = 0;
-  for (; bytes >= 1000 && unit < 4; ++unit) bytes /= 1024;
+  for (; bytes >= 1024 && unit < 4; ++unit) bytes /= 1024;
   return `${short(bytes)} ${["B", "KiB", "MiB", "GiB", "TiB"][unit]}`;
 }
 
