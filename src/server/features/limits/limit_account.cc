@@ -20,11 +20,11 @@ constexpr double kNearFill = 0.8;
 
 }  // namespace
 
-LimitAccount::LimitAccount(WriteLimit limit, const storage::Store& store, std::shared_ptr<WriteRate> rate)
+LimitAccount::LimitAccount(WriteLimit limit, const storage::Store& store, LimitRates rates)
     : limit_(std::move(limit)),
       range_end_(base::PrefixRangeEnd(limit_.prefix)),
       store_(store),
-      rate_(std::move(rate)) {
+      rates_(std::move(rates)) {
   MeasureAgain();
 }
 
@@ -117,19 +117,22 @@ LimitAccount::Refusal LimitAccount::Refuse(Refusal refusal, base::Nanos now) {
   return refusal;
 }
 
-void LimitAccount::Begin(const PutSizes& sizes) {
-  if (rate_ != nullptr) rate_->Promise({sizes.puts, sizes.bytes});
+void LimitAccount::Begin(const PutSizes& sizes, bool is_renewal) {
+  if (rates_.all != nullptr) {
+    rates_.all->Promise({sizes.puts, sizes.bytes});
+    if (is_renewal) rates_.renewals->Promise({sizes.puts, sizes.bytes});
+  }
   bytes_under_way_ += sizes.bytes;
   growth_under_way_ += sizes.growth;
 }
 
-void LimitAccount::End(const PutSizes& sizes) {
-  Begin({-sizes.puts, -sizes.bytes, -sizes.growth});
+void LimitAccount::End(const PutSizes& sizes, bool is_renewal) {
+  Begin({-sizes.puts, -sizes.bytes, -sizes.growth}, is_renewal);
 }
 
 void LimitAccount::Count(int64_t bytes, WriteCost puts, WriteCost largest, base::Nanos now) {
   written_ += bytes;
-  if (rate_ != nullptr) rate_->Count(puts, largest, now);
+  if (rates_.all != nullptr) rates_.all->Count(puts, largest, now);
   const base::MutexLock lock(mutex_);
   puts_ += puts;
 }
@@ -146,7 +149,8 @@ kvdpb::LimitUse LimitAccount::Report(FreeSpace free, base::Nanos now) {
   use.set_max_bytes(limit_.max_bytes);
   use.set_writes_per_second(limit_.writes_per_second);
   use.set_bytes_per_second(limit_.bytes_per_second);
-  use.set_waiting(rate_ == nullptr ? 0 : static_cast<uint32_t>(rate_->waiting()));
+  if (rates_.all != nullptr)
+    use.set_waiting(static_cast<uint32_t>(rates_.all->waiting() + rates_.renewals->waiting()));
   use.set_bytes(space.live);
   use.set_old_bytes(space.history);
   if (limit_.max_bytes > 0) use.set_fill(std::max(FillOfKeys(space), FillOfHistory(space)));

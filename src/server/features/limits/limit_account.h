@@ -5,7 +5,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -35,11 +34,10 @@ class LimitAccount {
     std::string use;    // continues that text; it can tell of keys that the client may not read
   };
 
-  // `rate` is null if the limit has no rate.
-  LimitAccount(WriteLimit limit, const storage::Store& store, std::shared_ptr<WriteRate> rate = nullptr);
+  LimitAccount(WriteLimit limit, const storage::Store& store, LimitRates rates = {});
 
   const WriteLimit& limit() const { return limit_; }
-  const std::shared_ptr<WriteRate>& rate() const { return rate_; }
+  const LimitRates& rates() const { return rates_; }
 
   // Whether the puts are far from the limit of bytes. It does not ask the store, so `sizes` may be too large.
   bool HasAmpleSpace(const PutSizes& sizes, FreeSpace free) const;
@@ -49,8 +47,8 @@ class LimitAccount {
                                     absl::FunctionRef<bool()> marks_deletions, base::Nanos now);
 
   // This member has proposed a request; the request has ended.
-  void Begin(const PutSizes& sizes);
-  void End(const PutSizes& sizes);
+  void Begin(const PutSizes& sizes, bool is_renewal);
+  void End(const PutSizes& sizes, bool is_renewal);
   // Changes of any member were applied: `bytes` of records, among them `puts`. One transaction has put `largest` at most.
   void Count(int64_t bytes, WriteCost puts, WriteCost largest, base::Nanos now);
   // The store has changed without Count.
@@ -71,7 +69,7 @@ class LimitAccount {
   const WriteLimit limit_;
   const std::string range_end_;
   const storage::Store& store_;
-  const std::shared_ptr<WriteRate> rate_;
+  const LimitRates rates_;
   // Of requests that this member has proposed and not applied.
   std::atomic<int64_t> bytes_under_way_{0};
   std::atomic<int64_t> growth_under_way_{0};

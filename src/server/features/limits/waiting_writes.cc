@@ -20,8 +20,8 @@ base::Nanos LatestTurn(base::Nanos deadline, base::Nanos now) {
 }  // namespace
 
 WaitingWrites::Key WaitingWrites::KeyOf(const RateClaim& claim) {
-  Key key{{}, claim.is_renewal};
-  for (const RateClaim::Part& part : claim.parts) key.first.push_back(part.rate->id());
+  Key key;
+  for (const RateClaim::Part& part : claim.parts) key.push_back(part.rate->id());
   return key;
 }
 
@@ -191,7 +191,7 @@ void WaitingWrites::ResetTurns(uint64_t rate) {
     const base::MutexLock lock(mutex_);
     for (auto next = queues_.begin(); next != queues_.end();) {
       const auto place = next++;
-      if (!std::ranges::binary_search(place->first.first, rate)) continue;
+      if (!std::ranges::binary_search(place->first, rate)) continue;
       CancelTurn(place->second);
       Settle(place, ended);
     }

@@ -31,7 +31,6 @@ struct RateClaim {
     WriteCost cost;
   };
   std::vector<Part> parts;  // not empty; they ascend by the ID of the rate
-  bool is_renewal = false;  // renewals have a queue of their own
 };
 
 class WaitingWrites {
@@ -75,7 +74,7 @@ class WaitingWrites {
     uint64_t turn = 0;          // names the timer of the first write; 0: that write has no turn yet
     bool is_proposing = false;  // the callback of the write before the first one is running
   };
-  using Key = std::pair<std::vector<uint64_t>, bool>;
+  using Key = std::vector<uint64_t>;  // the IDs of the rates
   using Queues = std::map<Key, Queue>;
   struct Ended {
     Callback callback;

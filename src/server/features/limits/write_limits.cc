@@ -23,6 +23,8 @@ constexpr int64_t kRecordBytes = 16;
 // And at most this much, with the largest revisions, version and lease.
 constexpr int64_t kMostRecordBytes = 64;
 constexpr size_t kLongestLimitRecord = WriteLimit::kMostBytes + kMostRecordBytes;
+// Of key and value. A Lease object has about 500 bytes. A large value is no renewal, because renewals would wait for its debt.
+constexpr size_t kLargestRenewal = 8 << 10;
 
 // A value for each limit that a request, or a batch of them, concerns.
 template <typename Value>
@@ -126,11 +128,23 @@ bool MarksDeletion(const RequestView& request) {
   return put != nullptr && k8s::IsBeingDeleted(put->value, kMostLines);
 }
 
+bool IsKeyOfLeaseObject(std::string_view key) {
+  return key.find("/leases/") != std::string_view::npos || IsAddressOfApiServer(key);
+}
+
 // A controller exits, and a node loses its pods, if its Lease object is not renewed within seconds.
 bool IsRenewal(const RequestView& request) {
   const storage::PutArgs* const put = OnlyPutOf(request);
-  return put != nullptr &&
-         (put->key.find("/leases/") != std::string_view::npos || IsAddressOfApiServer(put->key));
+  return put != nullptr && !put->ignore_value && put->key.size() + put->value.size() <= kLargestRenewal &&
+         IsKeyOfLeaseObject(put->key);
+}
+
+// The same for an applied put. It must hold for each request that passed as a renewal, or that request would be free.
+bool IsRenewal(absl::Span<const storage::Event> events, size_t place) {
+  const storage::Event& put = events[place];
+  const bool is_alone = (place == 0 || events[place - 1].revision.main != put.revision.main) &&
+                        (place + 1 == events.size() || events[place + 1].revision.main != put.revision.main);
+  return is_alone && put.kv.size() <= kLargestRenewal + kMostRecordBytes && IsKeyOfLeaseObject(put.key);
 }
 
 // Of a transaction that has an OnlyPutOf. A late body has the ranges of its failure branch.
@@ -139,17 +153,18 @@ bool HasFailedComparison(const ApplyOutcome& outcome) {
   return outcome.error == Error::kOk && !outcome.body.starts_with(kSucceeded);
 }
 
-bool MayHaveToWait(const ByAccount<PutSizes>& counted, base::Nanos now) {
-  return std::ranges::any_of(counted, [now](const auto& one) {
-    WriteRate* const rate = one.first->rate().get();
+bool MayHaveToWait(const ByAccount<PutSizes>& counted, bool is_renewal, base::Nanos now) {
+  return std::ranges::any_of(counted, [is_renewal, now](const auto& one) {
+    WriteRate* const rate = one.first->rates().ToWaitFor(is_renewal).get();
     return rate != nullptr && (rate->waiting() > 0 || rate->Wait(now) > base::Nanos(0));
   });
 }
 
-RateClaim ClaimOf(const RequestView& request, const ByAccount<PutSizes>& counted) {
-  RateClaim claim{.parts = {}, .is_renewal = IsRenewal(request)};
+RateClaim ClaimOf(const ByAccount<PutSizes>& counted, bool is_renewal) {
+  RateClaim claim;
   for (const auto& [account, sizes] : counted) {
-    if (account->rate() != nullptr) claim.parts.push_back({account->rate(), {sizes.puts, sizes.bytes}});
+    const std::shared_ptr<WriteRate>& rate = account->rates().ToWaitFor(is_renewal);
+    if (rate != nullptr) claim.parts.push_back({rate, {sizes.puts, sizes.bytes}});
   }
   std::ranges::sort(claim.parts, {}, [](const RateClaim::Part& part) { return part.rate->id(); });
   return claim;
@@ -194,24 +209,26 @@ void WriteLimits::Reload(const std::string& key) {
   const LimitAccount* const old = known == by_key_.end() ? nullptr : known->second.get();
   // A limit that has not changed keeps its counts.
   if (limit && old != nullptr && old->limit() == *limit) return;
-  std::shared_ptr<WriteRate> rate = RateOf(limit ? &*limit : nullptr, old);
+  LimitRates rates = RatesOf(limit ? &*limit : nullptr, old);
   if (limit) {
-    by_key_[key] = std::make_shared<LimitAccount>(*std::move(limit), store_, std::move(rate));
+    by_key_[key] = std::make_shared<LimitAccount>(*std::move(limit), store_, std::move(rates));
   } else {
     by_key_.erase(key);
   }
 }
 
-std::shared_ptr<WriteRate> WriteLimits::RateOf(const WriteLimit* limit, const LimitAccount* old) {
+LimitRates WriteLimits::RatesOf(const WriteLimit* limit, const LimitAccount* old) {
   const WriteCost per_second =
       limit == nullptr ? WriteCost() : WriteCost{limit->writes_per_second, limit->bytes_per_second};
   const bool has_rate = per_second.puts > 0 || per_second.bytes > 0;
-  std::shared_ptr<WriteRate> rate = old == nullptr ? nullptr : old->rate();
-  if (rate == nullptr && !has_rate) return nullptr;
-  if (rate == nullptr) rate = std::make_shared<WriteRate>(++rates_);
-  rate->Set(per_second, clock_.Monotonic());
-  waiting_.Reconsider(*rate);
-  return has_rate ? rate : nullptr;
+  LimitRates rates = old == nullptr ? LimitRates() : old->rates();
+  if (rates.all == nullptr && !has_rate) return {};
+  for (std::shared_ptr<WriteRate>* rate : {&rates.all, &rates.renewals}) {
+    if (*rate == nullptr) *rate = std::make_shared<WriteRate>(++rates_);
+    (*rate)->Set(per_second, clock_.Monotonic());
+    waiting_.Reconsider(**rate);
+  }
+  return has_rate ? rates : LimitRates();
 }
 
 void WriteLimits::Publish() {
@@ -288,20 +305,24 @@ WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const Requ
     if (shows(account->limit())) refusal->limit += refusal->use;
     return ApplyOutcome{.error = refusal->error, .body = {}, .reason = std::move(refusal->limit)};
   }
-  if (!has_turn && MayHaveToWait(counted, now)) {
-    if (RateClaim claim = ClaimOf(request, counted); waiting_.MustWait(claim)) return claim;
+  const bool is_renewal = IsRenewal(request);
+  if (!has_turn && MayHaveToWait(counted, is_renewal, now)) {
+    if (RateClaim claim = ClaimOf(counted, is_renewal); waiting_.MustWait(claim)) return claim;
   }
-  for (const auto& [account, sizes] : counted) account->Begin(sizes);
+  for (const auto& [account, sizes] : counted) account->Begin(sizes, is_renewal);
   // The table keeps the accounts alive.
-  *done = [&clock = clock_, limits = std::move(limits), counted = std::move(counted),
+  *done = [&clock = clock_, limits = std::move(limits), counted = std::move(counted), is_renewal,
            may_conflict = request.txn() != nullptr && OnlyPutOf(request) != nullptr,
            done = std::move(*done)](ApplyOutcome&& outcome) mutable {
     const bool has_conflict = may_conflict && HasFailedComparison(outcome);
     for (const auto& [account, sizes] : counted) {
       // No event shows these bytes, but they are in the log, and so in the archive.
-      if (has_conflict && account->rate() != nullptr)
-        account->rate()->Count({0, sizes.bytes}, {0, sizes.bytes}, clock.Monotonic());
-      account->End(sizes);
+      if (const LimitRates& rates = account->rates(); has_conflict && rates.all != nullptr) {
+        const WriteCost cost{0, sizes.bytes};
+        rates.all->Count(cost, cost, clock.Monotonic());
+        if (is_renewal) rates.renewals->Count(cost, cost, clock.Monotonic());
+      }
+      account->End(sizes, is_renewal);
     }
     done(std::move(outcome));
   };
@@ -329,7 +350,7 @@ void WriteLimits::Wait(RateClaim claim, size_t memory, base::Nanos deadline, Req
 ApplyOutcome WriteLimits::RefuseForRate(const WriteRate& rate, std::string_view cause) {
   const std::shared_ptr<const LimitTable> limits = Current();
   for (const std::shared_ptr<LimitAccount>& account : limits->accounts()) {
-    if (account->rate().get() != &rate) continue;
+    if (account->rates().all.get() != &rate && account->rates().renewals.get() != &rate) continue;
     LimitAccount::Refusal refusal = account->RefuseForRate(cause, clock_.Monotonic());
     return {.error = refusal.error, .body = {}, .reason = std::move(refusal.limit)};
   }
@@ -365,13 +386,14 @@ void WriteLimits::OnCommit(int64_t, int64_t, absl::Span<const storage::Event> ev
 
 void WriteLimits::CountChanges(absl::Span<const storage::Event> events) {
   struct Changes {
-    int64_t bytes = 0, revision = 0;
-    WriteCost puts, largest, of_revision;
+    int64_t bytes = 0, revision = 0, largest_renewal = 0;
+    WriteCost puts, largest, of_revision, renewals;
   };
   ByAccount<Changes> all;
   const std::shared_ptr<const LimitTable> limits = Current();
   auto write = user_writes_.begin();  // both lists ascend by revision
-  for (const storage::Event& event : events) {
+  for (size_t place = 0; place < events.size(); ++place) {
+    const storage::Event& event = events[place];
     while (write != user_writes_.end() && write->revision < event.revision.main) ++write;
     const bool has_user = write != user_writes_.end() && write->revision == event.revision.main;
     limits->VisitCovering(has_user ? std::string_view(write->user) : "", event.key,
@@ -386,11 +408,17 @@ void WriteLimits::CountChanges(absl::Span<const storage::Event> events) {
                             changes.of_revision += cost;
                             changes.largest = {std::max(changes.largest.puts, changes.of_revision.puts),
                                                std::max(changes.largest.bytes, changes.of_revision.bytes)};
+                            if (account.rates().renewals == nullptr || !IsRenewal(events, place)) return;
+                            changes.renewals += cost;
+                            changes.largest_renewal = std::max(changes.largest_renewal, cost.bytes);
                           });
   }
   const base::Nanos now = clock_.Monotonic();
-  for (const auto& [account, changes] : all)
+  for (const auto& [account, changes] : all) {
     account->Count(changes.bytes, changes.puts, changes.largest, now);
+    if (changes.renewals.puts > 0)
+      account->rates().renewals->Count(changes.renewals, {1, changes.largest_renewal}, now);
+  }
   MeasureFree();
 }
 

@@ -92,8 +92,8 @@ class WriteLimits final : public storage::StoreObserver {
   Admission AdmitWrites(const Caller& caller, const RequestView& request, bool has_turn, Shows shows,
                         ApplyCallback* done);
   ApplyOutcome RefuseForRate(const WriteRate& rate, std::string_view cause);
-  // Gives the rate of `old` the values of `limit`, or makes a new one. Both may be null. Returns null for no rate.
-  std::shared_ptr<WriteRate> RateOf(const WriteLimit* limit, const LimitAccount* old);
+  // Gives the rates of `old` the values of `limit`, or makes new ones. Both may be null.
+  LimitRates RatesOf(const WriteLimit* limit, const LimitAccount* old);
   // Takes the limit of this key from the store. Publish puts the changes in force.
   void Reload(const std::string& key);
   void Publish();

@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 
 #include "base/clock.h"
 #include "base/mutex.h"
@@ -67,6 +68,14 @@ class WriteRate {
   Bucket puts_ ABSL_GUARDED_BY(mutex_);
   Bucket bytes_ ABSL_GUARDED_BY(mutex_);
   base::Nanos filled_at_ ABSL_GUARDED_BY(mutex_){0};
+};
+
+// Renewals of Kubernetes' Lease objects count against both rates of a limit, but wait only for their own. So the debt of
+// other writes never holds them up, and a client that writes both kinds gets at most twice the limit.
+struct LimitRates {
+  std::shared_ptr<WriteRate> all, renewals;  // both are null if the limit has no rate
+
+  const std::shared_ptr<WriteRate>& ToWaitFor(bool is_renewal) const { return is_renewal ? renewals : all; }
 };
 
 }  // namespace kvd::server

@@ -160,6 +160,39 @@ TEST_F(WaitingWritesTest, AQueue_HoldsUpNothingElse) {
   EXPECT_EQ(Use().waiting(), 0u);
 }
 
+TEST_F(WaitingWritesTest, Renewals_DoNotWaitForTheDebtOfOtherWrites) {
+  Limit("/a/", R"({"writes_per_second":5,"bytes_per_second":10000})");
+  pb::TxnRequest batch;
+  for (int i = 0; i < 100; ++i)
+    batch.add_success()->mutable_request_put()->set_key("/a/leases/shop/" + std::to_string(i));
+  const auto expect_only_renewals_pass = [this] {
+    const PendingCall other = StartPut("/a/other", 1, Now() + seconds(5));
+    const PendingCall renewal = StartPut("/a/leases/kube-system/kube-scheduler", 500, Now() + seconds(5));
+    EXPECT_LT(Finish({other, renewal}), 0.3);
+    EXPECT_THAT(other->error(), HasSubstr("after its deadline"));
+    EXPECT_EQ(renewal->error(), "");
+    Pause(seconds(30));
+  };
+  Call<pb::TxnResponse>("KV/Txn", batch);
+  expect_only_renewals_pass();
+  for (const char* key : {"/a/configmaps/shop/large", "/a/configmaps/leases/large"}) {
+    Put(key, std::string(200'000, 'x'));
+    expect_only_renewals_pass();
+  }
+}
+
+TEST_F(WaitingWritesTest, Renewals_KeepToTheRateAndCountForOtherWrites) {
+  Limit("/a/", R"({"writes_per_second":10})");
+  const std::vector<PendingCall> calls = StartPuts("/a/leases/shop/", 40);
+  const PendingCall late = StartPut("/a/leases/shop/late", 1, Now() + seconds(1));
+  Finish({late});
+  EXPECT_THAT(late->error(), HasSubstr("may have 10 writes per second"));
+  EXPECT_GT(Use().waiting(), 25u);
+  EXPECT_NEAR(Finish(calls), 3, 0.4);
+  EXPECT_EQ(Failures(calls), 0);
+  EXPECT_NEAR(Finish(StartPuts("/a/", 10)), 1, 0.3) << "the renewals have used up the burst";
+}
+
 TEST_F(WaitingWritesTest, SeveralLimits_AllHold) {
   Limit("/", R"({"writes_per_second":10})");
   std::vector<PendingCall> calls;
