@@ -18,7 +18,7 @@ import time
 import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import http2, testing
 from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, Implementation, clean_environment, die_with_parent, wait_until
 from lib.stored_keys import Keys
@@ -256,6 +256,19 @@ def mirror_at_limits(kvctl, source):
             wait_until("the copy", lambda: process.poll() is not None or keys(target, "slow/") == expected, 60)
             assert process.poll() is None, process.stderr.read()
         assert {kv["version"] for kv in Keys(target.members[0]).records("slow/").values()} == {"1"}
+        # A member refuses a write for its rate once the waiting writes have taken their memory.
+        Keys(source.members[0]).put("large/key", "v" * 1_000_000)
+        source.settle()
+        target.kvctl("limit", "set", "large/", "--bytes-per-second=1KiB")
+        with http2.Connection.to(target.members[0]) as flood:
+            calls = [flood.send("/etcdserverpb.KV/Put", http2.message((1, b"large/flood"), (2, bytes(500_000))))
+                     for _ in range(60)]
+            while calls[-1] not in flood.ended:
+                flood.read_frame()
+            with mirroring(kvctl, source, target.endpoints, "--prefix=large/", "--keep-extra") as process:
+                assert select.select([process.stderr], [], [], 30)[0] and "more slowly" in process.stderr.readline()
+                target.kvctl("limit", "remove", "large/")
+                wait_until("the copy", lambda: "key" in keys(target, "large/"), 60)
         target.kvctl("limit", "set", "full/", "--max-bytes=100")
         with mirroring(kvctl, source, target.endpoints, "--prefix=slow/", "--dest-prefix=full/") as process:
             assert process.wait(30) == 1 and "as much room" in process.stderr.read()

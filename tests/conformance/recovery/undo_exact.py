@@ -56,7 +56,8 @@ def sources(scene, archive):
 def refusals(scene):
     revision = scene.keys.revision()
     scene.keys.put("/new/key", "1")
-    for prefix, says, code in (("/new/", "there is nothing", 1), ("a/", "there is nothing", 1), ("/a", "both /a/ and /ab/", 1),
+    for prefix, says, code in (("/new/", "there is nothing", 1), ("a/", "there is nothing", 1),
+                               ("/a", "ends with a slash", 128), ("/ab", "ends with a slash", 128),
                                ("", "longer prefix", 128), ("/", "longer prefix", 128)):
         scene.refuses(says, *exactly(prefix, revision), code=code)
     scene.refuses("needs --prefix", "/a/same", f"--to-revision={revision}", "--exact", code=128)
@@ -116,6 +117,17 @@ def interruption(scene, program):
     scene.run("undo", *exactly("/i/", revision), "--yes")
     assert keys.values("/i/") == wanted
     testing.step("the undo of a full prefix is killed, and its repetition finishes it")
+
+
+def short_timeout(scene):
+    keys = scene.keys
+    for first in (0, 100):
+        revision = keys.put_all({f"/r/{n}": "old" for n in range(first, first + 100)})
+    keys.delete_prefix("/r/")
+    scene.run("limit", "set", "/r/", "--writes-per-second=25")
+    scene.run("undo", *exactly("/r/", revision), "--yes", "--command-timeout=2s", says="has 200 keys")
+    scene.run("limit", "list", "-w", "json", says="after its deadline")
+    testing.step("the undo repeats a write that a rate has refused")
 
 
 def control_plane(scene):
@@ -193,6 +205,7 @@ def main():
         leases(scene)
         writers(scene)
         interruption(scene, testing.need_helper(args, "kvctl"))
+        short_timeout(scene)
         control_plane(scene)
         other_cluster(args, backup)
 

@@ -137,4 +137,9 @@ void WarnIfNotInForce(Session& session, bool for_users) {
   }
 }
 
+bool IsAboveRate(const Status& status) {
+  const Error error = ErrorOf(status);
+  return error == Error::kTooManyWrites || error == Error::kUserWritesTooMuch;
+}
+
 }  // namespace kvd::ctl

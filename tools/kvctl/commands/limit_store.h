@@ -27,4 +27,7 @@ Exit StoreLimit(Client& client, const LimitFlags& flags, WriteLimit* limit);
 // Stored limits are not in force on a member of etcd, nor for users while nobody logs in.
 void WarnIfNotInForce(Session& session, bool for_users);
 
+// A limit has refused a write for its rate. The write has had no effect, and can pass later.
+bool IsAboveRate(const Status& status);
+
 }  // namespace kvd::ctl

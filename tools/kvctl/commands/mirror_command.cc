@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "commands/lasting_command.h"
+#include "commands/limit_store.h"
 #include "connection_options.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
@@ -61,7 +62,7 @@ class Destination {
   Destination(Client& client, Session& session, Reporter& reporter, size_t max_ops)
       : client_(client), session_(session), reporter_(reporter), max_ops_(max_ops) {}
 
-  // Tries again while the destination does not respond or is overloaded, unless a write may have had an effect.
+  // Tries again while the destination does not respond, is overloaded or limits the rate, unless a write may have had an effect.
   Status Call(const Client::Message& request, Client::Message* response, Retry retry) {
     for (bool told = false;;) {
       Status status = client_.LogIn();
@@ -69,11 +70,16 @@ class Destination {
         status = client_.TransferWithoutLimit(request, response, retry);
         if (status.outcome_unknown()) return status;
       }
-      if (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded &&
-          !IsOverloaded(status))
+      if (IsAboveRate(status)) {
+        if (!std::exchange(has_told_rate_, true))
+          session_.err() << "the destination limits the writes (" << ErrorText(status)
+                         << "): going on more slowly\n";
+      } else if (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded &&
+                 !IsOverloaded(status)) {
         return status;
-      if (!std::exchange(told, true))
+      } else if (!std::exchange(told, true)) {
         session_.err() << "the destination does not respond (" << ErrorText(status) << "): trying again\n";
+      }
       absl::SleepFor(kRetryEvery);
     }
   }
@@ -118,6 +124,7 @@ class Destination {
   const size_t max_ops_;
   etcdserverpb::TxnRequest txn_;
   size_t bytes_ = 0;
+  bool has_told_rate_ = false;
 };
 
 RangeRequest ListOf(const std::string& prefix) {

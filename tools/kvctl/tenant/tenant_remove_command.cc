@@ -11,6 +11,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "output/tree.h"
 #include "tenant/tenants.h"
+#include "undo/way_back.h"
 
 namespace kvd::ctl {
 namespace tenant {
@@ -27,6 +28,7 @@ struct Removal {
 class TenantRemoveCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
     flags.Bool("dry-run", &dry_run_, "show what would be deleted, and change nothing");
     flags.Bool("yes", &yes_, "do not ask before deleting");
   }
@@ -47,7 +49,7 @@ class TenantRemoveCommand final : public Command {
         return Fail(kExitError,
                     ErrorText(deleted) + "\nA part of the tenant may be left. Run the command again.");
       }
-      ShowOutcome(session.out());
+      ShowOutcome(session.options(), session.out());
     }
     Node limits = Node::List("limits");
     for (const WriteLimit& limit : removal.limits) limits.Add(Node::Map("", {LimitSubject(limit)}));
@@ -159,14 +161,15 @@ class TenantRemoveCommand final : public Command {
     return Status();
   }
 
-  void ShowOutcome(std::ostream& out) const {
+  void ShowOutcome(const GlobalOptions& options, std::ostream& out) const {
     out << "The tenant " << name_
         << " is removed. Its certificates stay valid, so give its name to no other tenant.\n";
     if (revision_ == 0) return;
-    out << "To get its keys back, add it again, and run: kvctl undo --prefix " << PrefixOf(name_)
-        << " --to-revision " << revision_ << " --exact\n";
+    out << "To get its keys back, add it again, and run: "
+        << undo::WayBack(*flags_, options, PrefixOf(name_), revision_) << "\n";
   }
 
+  const FlagSet* flags_ = nullptr;
   bool dry_run_ = false;
   bool yes_ = false;
 

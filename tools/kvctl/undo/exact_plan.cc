@@ -9,28 +9,11 @@
 #include "absl/time/clock.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
-#include "common/formats/write_limit.h"
 #include "output/tree.h"
 #include "undo/plan_writer.h"
 
 namespace kvd::ctl::undo {
 namespace {
-
-absl::Status CheckOneDirectory(const std::string& prefix, const std::vector<Item>& items) {
-  if (prefix.ends_with('/')) return absl::OkStatus();
-  std::string_view first;
-  for (const Item& item : items) {
-    const size_t slash = item.key.find('/', prefix.size());
-    if (slash == std::string::npos) continue;
-    const std::string_view directory = std::string_view(item.key).substr(0, slash + 1);
-    if (first.empty()) first = directory;
-    if (directory == first) continue;
-    return absl::FailedPreconditionError(base::StrCat(
-        "nothing was written: the prefix ", Printable(prefix), " covers both ", Printable(first), " and ",
-        Printable(directory), ". With --exact, choose one, and end the prefix with its slash"));
-  }
-  return absl::OkStatus();
-}
 
 bool HasResource(const LiveObjects& live, const Item& item, std::string_view resource) {
   return item.is_object && live.PlaceOf(item.key).resource == resource;
@@ -55,7 +38,14 @@ void WarnOfLostClaims(const LiveObjects& live, Plan& plan) {
 }  // namespace
 
 absl::Status CheckExactPrefix(const std::string& prefix) {
-  if (prefix.starts_with("/_kvd/") || !WriteLimit::kPrefixKeys.starts_with(prefix)) return absl::OkStatus();
+  if (prefix.size() > 1 && prefix.ends_with('/')) return absl::OkStatus();
+  if (!prefix.empty() && prefix != "/") {
+    return absl::InvalidArgumentError(
+        base::StrCat("--exact needs a prefix that ends with a slash, such as ", Printable(prefix),
+                     "/. Without the slash, it would "
+                     "also delete the keys of every longer name that begins with ",
+                     Printable(prefix)));
+  }
   return absl::InvalidArgumentError(base::StrCat(
       "--exact needs a longer prefix than \"", prefix,
       "\", which covers the keys of all tenants or kvd's own. To put the whole cluster back, see "
@@ -76,8 +66,7 @@ bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std:
 
 // Deletions come first, because a full prefix takes no puts. A volume goes before its claim, whose end would erase it. An
 // owner is older than its dependents, and goes before them, so that its controller does not make them again.
-absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, std::vector<Item> later,
-                          Plan& plan) {
+void AddDeletions(const LiveObjects& live, std::vector<Item> later, Plan& plan) {
   std::ranges::stable_sort(later, {}, [](const Item& item) { return item.put.create_revision; });
   std::stable_partition(later.begin(), later.end(),
                         [&](const Item& item) { return HasResource(live, item, "persistentvolumes"); });
@@ -86,7 +75,6 @@ absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, s
   std::stable_partition(plan.items.begin(), plan.items.end(),
                         [](const Item& item) { return item.action == Action::kDelete; });
   WarnOfLostClaims(live, plan);
-  return CheckOneDirectory(selection.key(), plan.items);
 }
 
 absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selection, const PlanOptions& options,

@@ -15,7 +15,8 @@
 
 namespace kvd::ctl::undo {
 
-// Errors: kInvalidArgument for a prefix that also has kvd's own keys, as an empty variable in a script would give.
+// Errors: kInvalidArgument for a prefix without a final slash, because /tenant-a also covers /tenant-ab/. The same for "/",
+// which an empty variable in a script would give.
 absl::Status CheckExactPrefix(const std::string& prefix);
 
 // Whether a key in the cluster says who leads or who is alive. A leader that finds an earlier holder in its Lease exits.
@@ -23,16 +24,8 @@ absl::Status CheckExactPrefix(const std::string& prefix);
 bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std::vector<Item>& state,
                  const Change& now);
 
-// Adds the keys that the earlier state lacks, and moves all deletions to the front of the plan. Errors:
-// kFailedPrecondition if the prefix ends within a name, and so covers several, as /tenant-a does /tenant-ab/.
-absl::Status AddDeletions(const LiveObjects& live, const Selection& selection, std::vector<Item> later,
-                          Plan& plan);
-
-// For a plan that has been written. A controller that had not yet seen the end of a namespace may have made objects in it,
-// which Kubernetes would never delete. This deletes them, and adds them to the plan. If the plan has deleted a namespace, it
-// first waits until `not_before`, a time of base::SteadyNow. Errors: those of the cluster.
-absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selection, const PlanOptions& options,
-                           absl::Time not_before, Plan& plan);
+// Adds the keys that the earlier state lacks, and moves all deletions to the front of the plan.
+void AddDeletions(const LiveObjects& live, std::vector<Item> later, Plan& plan);
 
 // The keys that others have created, changed or deleted since the plan was made.
 struct Disturbed {

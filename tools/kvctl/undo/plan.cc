@@ -138,8 +138,7 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
     if (item.writes() && !leases->at(item.put.lease)) DropLease(options, item);
   }
   if (absl::Status adapted = AdaptToKubernetes(live, selection, options, plan); !adapted.ok()) return adapted;
-  if (!options.exact) return plan;
-  if (absl::Status added = AddDeletions(live, selection, std::move(later), plan); !added.ok()) return added;
+  if (options.exact) AddDeletions(live, std::move(later), plan);
   return plan;
 }
 

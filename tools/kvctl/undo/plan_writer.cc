@@ -11,6 +11,7 @@
 #include "absl/types/span.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
+#include "commands/limit_store.h"
 #include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl::undo {
@@ -26,7 +27,8 @@ constexpr size_t kMostBatchKeys = 127;
 constexpr size_t kMostBatchBytes = 1 << 20;
 // For the framing of a transaction, and the header with the name of the user.
 constexpr size_t kRequestSpareBytes = 1024;
-constexpr absl::Duration kRepeatFor = absl::Seconds(60);
+// The debt of one transaction can hold up the next one for a minute.
+constexpr absl::Duration kRepeatFor = absl::Seconds(65);
 constexpr absl::Duration kRepeatAfter = absl::Milliseconds(100);
 
 bool Says(const absl::Status& status, Error error) {
@@ -35,11 +37,6 @@ bool Says(const absl::Status& status, Error error) {
 
 bool IsTooLarge(const absl::Status& status) {
   return Says(status, Error::kTooManyOps) || Says(status, Error::kRequestTooLarge);
-}
-
-bool MayPass(const absl::Status& status) {
-  return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
-         Says(status, Error::kTooManyRequests);
 }
 
 size_t BytesOfItem(const Item& item) {
@@ -103,8 +100,11 @@ class Batches {
 
 absl::Status SendTxn(Client& client, const TxnRequest& request, TxnResponse* response) {
   for (const absl::Time limit = base::SteadyNow() + kRepeatFor;;) {
-    absl::Status status = StatusOfCall(client.Transfer(request, response, Retry::kWrite));
-    if (!MayPass(status) || base::SteadyNow() > limit) return status;
+    const Status sent = client.Transfer(request, response, Retry::kWrite);
+    absl::Status status = StatusOfCall(sent);
+    const bool may_pass = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
+                          IsOverloaded(sent) || IsAboveRate(sent);
+    if (!may_pass || base::SteadyNow() > limit) return status;
     absl::SleepFor(kRepeatAfter);
   }
 }

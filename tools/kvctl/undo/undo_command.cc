@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/shell_word.h"
 #include "base/steady_time.h"
@@ -24,6 +23,7 @@
 #include "undo/plan_writer.h"
 #include "undo/settle.h"
 #include "undo/source_flags.h"
+#include "undo/way_back.h"
 
 namespace kvd::ctl {
 namespace undo {
@@ -285,14 +285,9 @@ class UndoCommand final : public Command {
     const absl::StatusOr<LiveCluster> now = LiveCluster::Ask(context.cluster->client(), context.selection);
     if (!now.ok()) return Fail(kExitError, base::StrCat("nothing was written: ", now.status().message()));
     revision_before_ = now->revision();
-    // Without them, the command would go to the cluster of this machine, where that revision means something else.
-    const std::string endpoints =
-        flags_->DiffersOnCommandLine("endpoints")
-            ? " --endpoints " + base::ShellWord(absl::StrJoin(session.options().endpoints, ","))
-            : "";
     (session.options().write_out == "json" ? session.err() : session.out())
-        << "to take this back: kvctl undo --prefix " << Printable(base::ShellWord(prefix_))
-        << " --to-revision " << revision_before_ << " --exact" << endpoints << std::endl;
+        << "to take this back: " << WayBack(*flags_, session.options(), prefix_, revision_before_)
+        << std::endl;
     return Success();
   }
 
@@ -358,10 +353,14 @@ class UndoCommand final : public Command {
       session.err() << "writing: " << done << " of " << keys << " keys" << std::endl;
     });
     if (written.ok()) return Success();
-    return Fail(kExitError, base::StrCat(written.message(), "\nStopped after ", done, " of ", keys,
-                                         " keys; the last transaction may have written more. To write the "
-                                         "others, run the command again with --to-revision ",
-                                         revision));
+    return Fail(kExitError,
+                base::StrCat(written.message(), "\nStopped after ", done, " of ", keys,
+                             " keys; the last transaction may have written more. To write the "
+                             "others, run the command again with --to-revision ",
+                             revision,
+                             revision_before_ > 0 ? ". Keep the line \"to take this back\" of the first run: "
+                                                    "that of a later run leads to the half-written state"
+                                                  : ""));
   }
 
   const FlagSet* flags_ = nullptr;
