@@ -45,6 +45,15 @@ absl::StatusOr<ClientFiles> IssueClientFiles(net::Issuer ca, const std::string& 
   const std::string stem =
       std::filesystem::absolute(base::JoinPath(directory, "kvd-" + name), ignored).lexically_normal();
   const ClientFiles files{.ca = stem + "-ca.pem", .certificate = stem + ".pem", .key = stem + ".key"};
+  // The certificate of the client NAME-ca and the CA file of the client NAME have the same name.
+  const bool ends_in_ca = name.ends_with("-ca");
+  for (const std::string& other :
+       {stem + "-ca.key", ends_in_ca ? stem.substr(0, stem.size() - 3) + ".key" : ""}) {
+    if (!std::filesystem::exists(other, ignored)) continue;
+    return absl::AlreadyExistsError(base::StrCat("the files of ", name,
+                                                 " would replace a file of the client whose key is ", other,
+                                                 ". Choose another directory with --output"));
+  }
   absl::Status written = base::PosixFileSystem().CreateDirs(directory);
   if (written.ok())
     written = ReplaceFiles({{files.ca, *cas}, {files.key, pair->key}, {files.certificate, pair->chain}});

@@ -10,7 +10,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import http2, testing
-from lib.cluster import Cluster, wait_until
+from lib.cluster import Cluster, clean_environment, wait_until
 
 PUT = "/etcdserverpb.KV/Put"
 
@@ -80,9 +80,18 @@ def filling(cluster):
     testing.step("the status warns before the volume is full, and names the writer")
 
 
-def without_from(cluster, url):
+def without_from(cluster, url, program):
     assert "/other/key" in cluster.kvctl("history", "/other/key", "--since=1h").stdout
     assert url in cluster.kvctl("undo", "/other/key", "--to-time=2020-01-01T00:00Z", "--dry-run", check=False).stderr
+    empty = cluster.kvctl("backup", "list", "--from=", check=False)
+    assert empty.returncode != 0 and "--from must name the archive" in empty.stderr, empty
+    # For kvctl alone, the member's URL leads to another directory.
+    hidden = 'mount -t tmpfs none "$0" && exec "$@"'
+    for words in ("backup list -w json", "undo /other/key --to-time=2020-01-01T00:00Z --dry-run"):
+        done = subprocess.run(["unshare", "-m", "sh", "-c", hidden, url.removeprefix("file://"), program,
+                               f"--endpoints={cluster.endpoints}", *words.split()],
+                              capture_output=True, text=True, timeout=60, env=clean_environment(), check=False)
+        assert done.returncode == 1 and "has no backup of the member's cluster" in done.stderr, done
     for words in ("user add root:word", "user add ann:word", "auth enable"):
         cluster.kvctl(*words.split())
     assert url in cluster.kvctl("backup", "list", "--user=root:word").stderr
@@ -104,7 +113,7 @@ def main():
                 waiting(cluster)
                 stop(cluster)
                 filling(cluster)
-                without_from(cluster, url)
+                without_from(cluster, url, testing.need_helper(args, "kvctl"))
         finally:
             subprocess.run(["umount", "--lazy", volume], check=True)
 

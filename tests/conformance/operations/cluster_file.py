@@ -34,6 +34,9 @@ def check(kvd, kvutl, directory):
     assert "exists" in run(kvutl, "init", "m1=a", code=1) and file.read_text() == text
 
     run(kvutl, "client", "app", f"--cluster-file={file}")
+    run(kvutl, "client", "web-ca", f"--cluster-file={file}")
+    for name in ("app-ca", "web"):
+        assert "would replace a file" in run(kvutl, "client", name, f"--cluster-file={file}", code=1)
     for certificate in ("kvd-app.pem", "kvd-app-ca.pem"):
         shown = run("openssl", "x509", "-text", "-in", certificate)
         assert "P-256" in shown and "ecdsa-with-SHA256" in shown, shown

@@ -71,7 +71,10 @@ def adding(ctl, url):
         ctl.all(*BY_HAND[:steps], name=name)
         if steps > 1:
             assert bool(ctl.tenants()[name]["notes"]) == (steps < len(BY_HAND))
-        ctl(f"tenant add {name}")
+        lacks_role = BY_HAND[steps - 1].startswith("user add")
+        if lacks_role:
+            ctl.refuses(f"tenant add {name}", f"a user {name} exists")
+        ctl(f"tenant add {name}" + " --adopt" * lacks_role)
         tenant = ctl.tenants()[name]
         assert not tenant["notes"] and tenant["writesPerSecond"] == (70 if steps > 2 else 1000), tenant
         ctl(f"auth can {name} put /{name}/key")
@@ -127,6 +130,7 @@ def removing(ctl):
         ctl.refuses("tenant remove a", "Scripts use --yes", stdin=answer)
     ctl.refuses("tenant remove a --dry-run", "1 key with the prefix /a/\n  the user a\n  the role a\n", 0)
     way_back = ctl("tenant remove a", stdin="yes\n").stdout.split("run: kvctl ")[1]
+    assert "--endpoints " in way_back, way_back
     assert ctl.keys() == ["/a", "/a0", "/ab/key", "/registry/pods/web"]
     limits = {limit.get("prefix") or limit["user"] for limit in json.loads(ctl("limit list -w json").stdout)["limits"]}
     assert "/ab/" in limits and not limits & {"/a/", "/a/events/", "a"}, limits
@@ -168,7 +172,7 @@ def own_certificates(args, program, pki):
         own("put /b/key 1", code=1, says="permission denied")
         for line in ("tenant add b", "tenant list", "tenant remove a --yes"):
             own(line, code=1, says="the role root")
-        root("tenant remove a --yes")
+        root("tenant remove a --yes", says=f"--exact --endpoints {url} --cacert {authority.ca} --cert ")
         own("put /a/key 1", code=1)
     testing.step("a tenant with the operator's own certificate reaches only its keys")
 

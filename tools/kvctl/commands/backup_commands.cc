@@ -68,8 +68,11 @@ absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::os
 
 class BackupListCommand final : public Command {
  public:
-  void DefineFlags(FlagSet& flags) override { archive_.Define(flags); }
-  bool needs_client() const override { return archive_.url().empty(); }
+  void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
+    archive_.Define(flags);
+  }
+  bool needs_client() const override { return !flags_->Changed("from"); }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "backup list takes flags only");
@@ -111,6 +114,7 @@ class BackupListCommand final : public Command {
     out << "]\n";
   }
 
+  const FlagSet* flags_ = nullptr;
   ArchiveFlags archive_;
 };
 

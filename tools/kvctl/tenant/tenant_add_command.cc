@@ -78,14 +78,18 @@ class TenantAddCommand final : public Command {
           base::StrCat("nothing was changed, because the name is in use with other rights: ",
                        absl::StrJoin(shared, "; "), ". Choose another name, or revoke these rights first"));
     }
-    if (parts.has_permission || adopt_) return Success();
-    std::vector<std::string> existing = parts.inner_writers;
+    if (adopt_) return Success();
+    // The role's permission shows whose keys these are, but not whose user.
+    std::vector<std::string> existing;
     if (parts.has_user && !parts.user_has_role) existing.push_back(base::StrCat("a user ", name_, " exists"));
-    int64_t keys = 0;
-    if (const Status counted = CountKeys(client, name_, &keys); !counted.ok()) return FailedCall(counted);
-    if (keys > 0)
-      existing.push_back(
-          base::StrCat("the prefix ", PrefixOf(name_), " has ", keys, keys == 1 ? " key" : " keys"));
+    if (!parts.has_permission) {
+      existing.insert(existing.end(), parts.inner_writers.begin(), parts.inner_writers.end());
+      int64_t keys = 0;
+      if (const Status counted = CountKeys(client, name_, &keys); !counted.ok()) return FailedCall(counted);
+      if (keys > 0)
+        existing.push_back(
+            base::StrCat("the prefix ", PrefixOf(name_), " has ", keys, keys == 1 ? " key" : " keys"));
+    }
     if (existing.empty()) return Success();
     return Fail(kExitError, base::StrCat("nothing was changed, because the name is in use: ",
                                          absl::StrJoin(existing, "; "),
