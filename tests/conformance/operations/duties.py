@@ -203,7 +203,7 @@ def older(args, place):
     to = [f"--backup-to={url}", "--backup-sync-interval=1s"]
     cluster = Cluster(args.implementation, 3, QUICK)
     own, writer, preferred = cluster.members
-    writer.implementation = preferred.implementation = kvd_releases.server("0.7.0")
+    writer.implementation = preferred.implementation = kvd_releases.server(kvd_releases.previous())
     own.extra_args, writer.extra_args = to, to
     with cluster:
         move_leader(cluster, writer)
