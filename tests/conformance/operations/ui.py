@@ -137,7 +137,7 @@ def foreign_pages(implementation, browser):
         browser.open(page)
         seen = browser.driver.execute_async_script(INTRUDER, url)
         stored = call(target, "kv/range", {"key": encoded("foreign")})["kvs"][0]["value"]
-        return any(word in seen for word in ("header", "etcd_server_id", "peerURLs")), stored != encoded("private")
+        return any(word in seen for word in ('"header"', "etcd_server_id", "peerURLs")), stored != encoded("private")
 
     with Cluster(implementation) as cluster, other_site(cluster.directory) as site:
         rebound = f"http://rebound.test:{cluster.members[0].client_port}"
