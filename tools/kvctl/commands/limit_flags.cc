@@ -35,8 +35,8 @@ constexpr LimitPart kLimitParts[] = {
      .is_size = true,
      .is_for_users = true,
      .tenant_default = int64_t{1} << 20,
-     .help = "size of the keys and values that are put per second, in the whole cluster; further writes "
-             "wait: 1MiB"},
+     .help = "size of the keys and values that are put per second in the whole cluster, such as 1MiB; "
+             "further writes wait"},
 };
 
 }  // namespace
