@@ -74,6 +74,7 @@ void AddDeletions(const LiveObjects& live, std::vector<Item> later, Plan& plan) 
                     std::make_move_iterator(later.end()));
   std::stable_partition(plan.items.begin(), plan.items.end(),
                         [](const Item& item) { return item.action == Action::kDelete; });
+  std::stable_partition(plan.items.begin(), plan.items.end(), [](const Item& item) { return !item.is_late; });
   WarnOfLostClaims(live, plan);
 }
 

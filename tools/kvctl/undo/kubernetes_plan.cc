@@ -212,6 +212,12 @@ class KubernetesPlanner {
                item);
     if (best == Owner::kStayed || !item.writes()) return;
     ++plan_.collectable;
+    // If the garbage collector sees a pod before the pod's owner, it checks that owner, and deletes it if it remembers the
+    // owner's owner as deleted. Surplus pods that a controller makes meanwhile are the first that it deletes again.
+    item.is_late = options_.exact && place.resource == "pods" &&
+                   std::ranges::any_of(facts_[i].before, [this](size_t owner) {
+                     return plan_.items[owner].action == Action::kCreate && !facts_[owner].owners.empty();
+                   });
     if (is_claim && live_.HasApiServer(place)) plan_.collectable_claim = item.key;
   }
 
@@ -240,7 +246,7 @@ class KubernetesPlanner {
         order.push_back(i);
         Item& item = plan_.items[i];
         if (item.writes()) CheckOwners(i);
-        if (item.writes()) item.begins_family = std::exchange(is_first, false);
+        if (item.writes()) item.begins_family = std::exchange(is_first, false) || item.is_late;
         for (auto next = dependents[i].rbegin(); next != dependents[i].rend(); ++next) {
           if (--awaited[*next] == 0) pending.push_back(*next);
         }

@@ -51,7 +51,8 @@ struct Item {
   bool is_replaced = false;       // the object in the cluster has another UID
   bool is_being_deleted = false;  // that object
   bool is_short_lived = false;    // Kubernetes may well delete it after it is written
-  std::string merged = {};        // is written in place of the value of `put`, unless it is empty
+  bool is_late = false;     // it is written last, when the garbage collector has had time to see its owner
+  std::string merged = {};  // is written in place of the value of `put`, unless it is empty
   int64_t revision_written = 0;
   bool begins_family = true;  // false: it should be in one transaction with the item before it
   std::string note = {};
