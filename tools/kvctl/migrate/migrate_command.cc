@@ -580,7 +580,7 @@ class Migration {
     if (options_.to == ServerProgram::kKvd && !state.downgrade_target.empty()) {
       Say(base::StrCat("The cluster keeps version ", state.downgrade_target,
                        ", so that etcd of this version can ",
-                       "return. Once you are sure that it need not,\n`kvctl downgrade cancel` ends this."));
+                       "return. You may leave it so;\n`kvctl downgrade cancel` ends this."));
     }
     return Success();
   }
