@@ -24,8 +24,14 @@ absl::Status CheckExactPrefix(const std::string& prefix);
 bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std::vector<Item>& state,
                  const Change& now);
 
-// Adds the keys that the earlier state lacks, and moves all deletions to the front of the plan.
+// Adds the keys that the earlier state lacks, and moves the deletions to the front of the plan and late items to its end.
 void AddDeletions(const LiveObjects& live, std::vector<Item> later, Plan& plan);
+
+// For a plan that has been written. A controller that had not yet seen the end of a namespace may have made objects in it,
+// which Kubernetes would never delete. This deletes them, and adds them to the plan. If the plan has deleted a namespace, it
+// first waits until `not_before`, a time of base::SteadyNow. Errors: those of the cluster.
+absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selection, const PlanOptions& options,
+                           absl::Time not_before, Plan& plan);
 
 // The keys that others have created, changed or deleted since the plan was made.
 struct Disturbed {

@@ -30,6 +30,7 @@ constexpr size_t kRequestSpareBytes = 1024;
 // The debt of one transaction can hold up the next one for a minute.
 constexpr absl::Duration kRepeatFor = absl::Seconds(65);
 constexpr absl::Duration kRepeatAfter = absl::Milliseconds(100);
+constexpr absl::Duration kPauseBeforeLateItems = absl::Seconds(1);
 
 bool Says(const absl::Status& status, Error error) {
   return ErrorFromText(base::FromAbsl(status.message())) == error;
@@ -76,6 +77,7 @@ class Batches {
     for (size_t bytes = BytesOfItem(*items_[begin]); end < items_.size() && end - begin < most_keys_; ++end) {
       bytes += BytesOfItem(*items_[end]);
       if (bytes > most_bytes_ || items_[end]->writes() != items_[begin]->writes()) break;
+      if (items_[end]->is_late != items_[begin]->is_late) break;
     }
     size_t family_end = end;
     while (family_end > begin && family_end < items_.size() && !items_[family_end]->begins_family)
@@ -257,7 +259,9 @@ absl::Status CheckPermissions(const LiveCluster& cluster, const Selection& prefi
 absl::Status WritePlan(const LiveCluster& cluster, const PlanOptions& options, Plan& plan,
                        absl::FunctionRef<void(size_t keys, size_t bytes)> on_progress) {
   BatchWriter writer(cluster, options);
+  bool has_paused = false;
   const auto send = [&](Batch batch) {
+    if (batch.front()->is_late && !std::exchange(has_paused, true)) absl::SleepFor(kPauseBeforeLateItems);
     absl::Status written = writer.Write(batch);
     size_t bytes = 0;
     for (const Item* item : batch) bytes += item->put.size;
