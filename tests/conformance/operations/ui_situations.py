@@ -243,7 +243,7 @@ def login_without_quorum(cluster, browser):
     for member in others:
         member.kill()
     browser.open(page_of(first))
-    browser.log_in("root", "secret")
+    browser.log_in("root", "wrong")  # the right one could still succeed when the members return
     lost = ", ".join(sorted((ids[member.name] for member in others), key=lambda text: int(text, 16)))
     browser.await_text("A login needs a quorum", f"Members that it does not reach: {lost}.", without="The tab Cluster")
     for member in others:
