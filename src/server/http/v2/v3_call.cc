@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "common/errors/error.h"
 #include "net/call_observer.h"
+#include "net/http_certificate.h"
 #include "net/io_threads.h"
 #include "server/http/gateway/status_json.h"
 
@@ -23,12 +24,6 @@ struct V3Outcome {
   std::string error;
   std::string response;
 };
-
-// A browser presents its certificate for any web page, and a proxy presents its own for any client. So, as below
-// /v3/, a certificate permits no change. It also lets no web page read.
-bool CertificateCounts(const net::HttpRequest& request) {
-  return (request.method == "GET" || request.method == "HEAD") && request.Header("origin").empty();
-}
 
 // One call of a unary method. It keeps itself alive while the handler has a handle.
 class V3Call final : public net::UnaryCall::State, public std::enable_shared_from_this<V3Call> {
@@ -56,10 +51,7 @@ class V3Call final : public net::UnaryCall::State, public std::enable_shared_fro
   }
   base::Nanos deadline() const override { return base::Nanos::max(); }
   std::string_view peer() const override { return http_->request().peer; }
-  std::string_view certificate_name() const override {
-    if (!CertificateCounts(http_->request())) return {};
-    return http_->request().certificate_name;
-  }
+  std::string_view certificate_name() const override { return net::CertificateUser(http_->request()); }
   bool cancelled() const override { return http_->cancelled(); }
   base::Executor& executor() const override { return http_->executor(); }
   std::string* note() const override { return &note_; }

@@ -8,6 +8,7 @@
 #include "kvdpb/usage.pb.h"
 #include "net/grpc_call.h"
 #include "net/http_call.h"
+#include "net/http_certificate.h"
 #include "server/gate/gate.h"
 
 namespace kvd::server {
@@ -24,7 +25,7 @@ class ScrapeContext final : public net::CallContext {
   }
   base::Nanos deadline() const override { return base::Nanos::max(); }
   std::string_view peer() const override { return call_.request().peer; }
-  std::string_view certificate_name() const override { return call_.request().certificate_name; }
+  std::string_view certificate_name() const override { return net::CertificateUser(call_.request()); }
   bool cancelled() const override { return call_.cancelled(); }
   base::Executor& executor() const override { return call_.executor(); }
 
