@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/executor.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "kvdpb/usage.pb.h"
 #include "net/front_door.h"
 #include "net/http_call.h"
@@ -28,12 +29,34 @@ namespace {
 // The page calls its figures old if they take much longer.
 constexpr base::Nanos kPeerLimitsTimeout = std::chrono::milliseconds(1500);
 
-// One request of the page. It belongs to the I/O thread of `call`.
+// As often as one page asks. So many open pages cost the other members about as much as one.
+constexpr base::Nanos kPeerLimitsLifetime = std::chrono::seconds(4);
+
+// The responses of the other members, with all limits. Until it is complete, it belongs to the I/O thread of the request that
+// began it. Then it no longer changes.
 struct LimitsRound {
-  std::shared_ptr<net::HttpCall> call;
-  kvdpb::LimitsResponse all;
-  std::vector<std::string> missing = {};
+  base::Nanos begun{0};
+  std::vector<kvdpb::LimitsResponse> responses;
+  std::vector<std::string> missing;
   size_t unanswered = 0;
+};
+
+// The last complete round. Thread-safe.
+class LastLimitsRound {
+ public:
+  // Null if it is too old.
+  std::shared_ptr<const LimitsRound> Get(base::Nanos now) {
+    base::MutexLock lock(mutex_);
+    return round_ && now - round_->begun < kPeerLimitsLifetime ? round_ : nullptr;
+  }
+  void Set(std::shared_ptr<const LimitsRound> round) {
+    base::MutexLock lock(mutex_);
+    round_ = std::move(round);
+  }
+
+ private:
+  base::Mutex mutex_;
+  std::shared_ptr<const LimitsRound> round_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Leaves out the limits that `all` lacks, because the caller may not see them.
@@ -54,8 +77,10 @@ void AddLimitsOfPeer(const kvdpb::LimitsResponse& peer, kvdpb::LimitsResponse& a
   all.set_history_counts(all.history_counts() || peer.history_counts());
 }
 
-void ReplyWithLimits(const LimitsRound& round) {
-  const std::string encoded = round.all.SerializeAsString();
+// `all` begins as this member's limits that the caller may see.
+void ReplyWithLimits(net::HttpCall& call, kvdpb::LimitsResponse all, const LimitsRound& round) {
+  for (const kvdpb::LimitsResponse& peer : round.responses) AddLimitsOfPeer(peer, all);
+  const std::string encoded = all.SerializeAsString();
   std::string_view rest = encoded;
   std::string json = "{\"all\":";
   JsonEncoder encoder(*kvdpb::LimitsResponse::descriptor(), /*for_html=*/false);
@@ -67,42 +92,51 @@ void ReplyWithLimits(const LimitsRound& round) {
     if (!json.ends_with('[')) json += ',';
     AppendGoJsonString(&json, name, /*for_html=*/false);
   }
-  round.call->Reply(OkResponse(json + "]}"));
+  call.Reply(OkResponse(json + "]}"));
 }
 
-void AskForLimits(const std::shared_ptr<net::HttpCall>& call, PeerLink& peers, Gate& gate) {
+void AskForLimits(const std::shared_ptr<net::HttpCall>& call, PeerLink& peers, Gate& gate,
+                  const std::shared_ptr<LastLimitsRound>& last) {
   const Caller caller = ScraperOf(gate, *call);
   if (const Error refused = gate.auth_in_doubt() ? gate.Refusal() : gate.CheckUser(caller);
       refused != Error::kOk)
     return call->Reply(ErrorResponse(static_cast<net::StatusCode>(ErrorCode(refused)), ErrorText(refused)));
-  const auto round = std::make_shared<LimitsRound>(LimitsRound{call, gate.keys().Limits(caller)});
+  const auto own = std::make_shared<const kvdpb::LimitsResponse>(gate.keys().Limits(caller));
+  if (own->limits().empty()) return ReplyWithLimits(*call, *own, LimitsRound());
+  const base::Nanos now = call->executor().clock().Monotonic();
+  if (const auto recent = last->Get(now)) return ReplyWithLimits(*call, *own, *recent);
+  const auto round = std::make_shared<LimitsRound>();
+  round->begun = now;
   const std::shared_ptr<const ClusterView> view = gate.cluster().View();
   for (const auto& [id, member] : view->members) {
-    if (id == view->local_id || round->all.limits().empty()) continue;
+    if (id == view->local_id) continue;
     ++round->unanswered;
-    const auto take = [round, name = member.name.empty() ? base::HexId(id) : member.name](
+    const auto take = [call, own, last, round, name = member.name.empty() ? base::HexId(id) : member.name](
                           const absl::StatusOr<PeerAnswer>& answer) {
       if (kvdpb::LimitsResponse peer;
           answer.ok() && answer->status == 200 && peer.ParseFromString(answer->body)) {
-        AddLimitsOfPeer(peer, round->all);
+        round->responses.push_back(std::move(peer));
       } else {
         round->missing.push_back(name);
       }
-      if (--round->unanswered == 0) ReplyWithLimits(*round);
+      if (--round->unanswered > 0) return;
+      last->Set(round);
+      ReplyWithLimits(*call, *own, *round);
     };
     peers.Ask(member.peer_urls, {"POST", std::string(peer_path::kLimits), {}, kPeerLimitsTimeout},
               [call, take](absl::StatusOr<PeerAnswer> answer) {
                 call->executor().Post([take, result = std::move(answer)] { take(result); });
               });
   }
-  if (round->unanswered == 0) ReplyWithLimits(*round);
+  if (round->unanswered == 0) ReplyWithLimits(*call, *own, *round);
 }
 
 }  // namespace
 
 void RelayLimits(net::FrontDoor& door, PeerLink& peers, Gate& gate, base::Executor& worker) {
-  door.RegisterHttp("POST", "/ui/limits", [&peers, &gate](const std::shared_ptr<net::HttpCall>& call) {
-    AskForLimits(call, peers, gate);
+  const auto last = std::make_shared<LastLimitsRound>();
+  door.RegisterHttp("POST", "/ui/limits", [&peers, &gate, last](const std::shared_ptr<net::HttpCall>& call) {
+    AskForLimits(call, peers, gate, last);
   });
   peers.Handle(peer_path::kLimits, [&gate, &worker](const std::string&, PeerReceiver::Respond respond) {
     worker.Post([&gate, reply = std::move(respond)]() mutable {
