@@ -54,6 +54,27 @@ def limit_elsewhere(cluster, browser):
     assert [(row["state"], row["refused"]) for row in limits] == [("refusing", "7"), ("refusing", "1")], limits
     testing.step("a limit has the state and the refusals of the whole cluster")
 
+    refuse_at(cluster, second, "/`echo hello`/", 1)
+    for tab in ("Usage", "Cluster"):
+        browser.click(tab)
+        browser.await_text('the prefix "/`echo hello`/"')
+        assert not browser.run("return [...document.querySelectorAll('code')].some((code) => code.innerText == 'echo hello')")
+    script = """const [texts, done] = arguments;
+                import('./dom.js').then((dom) =>
+                  done(texts.filter((text) => Array.isArray(dom.withCommands('`' + text + '`')[1]))))"""
+    complete = ["kvctl status", "kvctl member remove m1", "proxy_buffering off;"]
+    incomplete = ["--from", "kvctl member repair WRONG --from=RIGHT", "kvctl member update", "kvctl snapshot save"]
+    assert browser.driver.execute_async_script(script, complete + incomplete) == complete
+    testing.step("only the page's own complete commands have a button that copies them")
+
+    cluster.settle()
+    third.pause()
+    browser.await_text(f"There is no report on the limits from {third.name},")
+    third.resume()
+    browser.await_text("A limit refuses writes", without="There is no report")
+    cluster.settle()
+    testing.step("the tab Cluster names a member that does not report its limits")
+
 
 def deleted_keys(cluster, browser):
     keys, page = Keys(cluster.members[0]), page_of(cluster.members[0])
@@ -71,7 +92,12 @@ def deleted_keys(cluster, browser):
     browser.click("List all deleted keys")
     browser.await_text("Found 3 deleted keys. Searched", "have been compacted, so the search cannot find them")
     assert browser.names("Keys") == ["users/0700-ann deleted", "users/zoe deleted", "users/zoe/phone deleted"]
+    browser.search("0700-ann")
+    browser.await_text("Found in 0 of 1,5", "and in 1 deleted key. Searched", without="not included yet")
     browser.search("ZOE")
+    browser.await_text("Found in 1 of 1,5", "keys. Searched", "Deleted keys are not included yet")
+    assert browser.names("Keys") == ["users/zoe-again"]
+    browser.click("Include deleted keys")
     browser.await_text("Found in 1 of 1,5", "and in 2 deleted keys. Searched")
     assert browser.names("Keys") == ["users/zoe deleted", "users/zoe-again", "users/zoe/phone deleted"]
     browser.click("users/zoe")

@@ -7,6 +7,8 @@ const TOKEN = "kvd-token";
 const USER = "kvd-user";
 const PATIENCE_MS = 5000;
 const REPLAY_PROGRESS_MS = 100;
+// A member sends nothing while it reads revisions that have no deletion.
+const REPLAY_PATIENCE_MS = 20000;
 
 export class CallError extends Error {
   constructor(code, message) {
@@ -120,17 +122,20 @@ export async function* watch(create_request, interval, signal) {
 export async function replayDeletions(keys, first, last, onDeletion) {
   const end = new AbortController();
   const signal = AbortSignal.any([calls.signal, end.signal]);
-  const patience = setTimeout(() => end.abort(), PATIENCE_MS);
+  let patience = setTimeout(() => end.abort(), PATIENCE_MS);
+  let hasBegun = false;
   try {
     for await (const { events, revision } of watch({ ...keys, start_revision: first, filters: ["NOPUT"] }, REPLAY_PROGRESS_MS, signal)) {
       clearTimeout(patience);
+      patience = setTimeout(() => end.abort(), REPLAY_PATIENCE_MS);
+      hasBegun = true;
       for (const { kv } of events) onDeletion(kv);
       if (revision >= (events.length > 0 ? last : 1)) return { revision, compacted: 0 };
     }
   } catch (error) {
     if (end.signal.aborted) {
       await call("cluster/member/list"); // fails if the member itself is silent
-      throw new HeldBack();
+      throw hasBegun ? new Error("the member's old revisions have stopped arriving") : new HeldBack();
     }
     if (!error.compacted) throw error;
     end.abort();

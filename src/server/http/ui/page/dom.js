@@ -82,9 +82,13 @@ export function command(text) {
   return [element("code", {}, text), button(label, copy, { type: "button", class: "copy" })];
 }
 
-// A text that has its commands and flags in backticks. A single word needs no button.
+// A single word, a command with a placeholder in capitals, or one that the verdict names without its arguments.
+const INCOMPLETE = /^\S*$|\b[A-Z]{2,}\b|^(kvctl member update|kvctl snapshot save|kvutl salvage)$/;
+
+// A text that has its commands and flags in backticks. Only those that work as shown get a button.
+// Never pass it a key, a user's name or an error message: their backticks would offer a stranger's command.
 export const withCommands = (text) =>
-  text.split("`").map((part, i) => (i % 2 === 0 ? part : part.includes(" ") ? command(part) : element("code", {}, part)));
+  text.split("`").map((part, i) => (i % 2 === 0 ? part : INCOMPLETE.test(part) ? element("code", {}, part) : command(part)));
 
 // `pairs`: [name, value]. Those with the value null are left out.
 export const facts = (pairs) =>

@@ -108,7 +108,7 @@ export function adviceFor(error) {
   if (error.isDenied) return "You have no permission for this. Log in as another user, or ask an administrator for a role.";
   if (error.isCompacted) return withCommands(`That revision has been compacted. ${FROM_ARCHIVE}`);
   if (error instanceof CallError && error.isUnavailable) return [`This member says: ${error.message}. The tab Cluster shows which members respond. `, elsewhere];
-  return withCommands(`The request has failed: ${error.message}. If that lasts, run \`kvctl status\`.`);
+  return [`The request has failed: ${error.message}. `, withCommands("If that lasts, run `kvctl status`.")];
 }
 
 const retry = (feed) => (feed.due === ONCE ? button("Try again", () => feed.again()) : "The page keeps trying.");

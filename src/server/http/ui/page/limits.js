@@ -49,7 +49,7 @@ const nameView = ({ user, prefix }) => (user ? `user ${user}` : linkTo({ name: p
 export class Limits {
   feed = new Feed(ask, 2 * INTERVAL_MS);
   table = new Table("Limits", [
-    { title: "for", kind: "name above", value: (row) => row.id, cell: (row) => [nameView(row), row.reason && note(withCommands(row.reason))] },
+    { title: "for", kind: "name above", value: (row) => row.id, cell: (row) => [nameView(row), row.reason && note(row.reason)] },
     { title: "state", value: ({ state }) => state[0], format: String, cell: ({ state }) => tag(state[1], state[2]) },
     figure("used", "fill", (fill) => `${Math.floor(100 * fill)} %`),
     figure("size", "bytes", bytesText, "wide"),
@@ -68,13 +68,17 @@ export class Limits {
     shares: ({ fill }) => fill !== null && [fill],
   });
 
-  // For the overview: the limits that are near or refuse writes.
+  // For the overview: the limits that are near or refuse writes, and the members of which that is unknown.
   warnings() {
+    const missing = this.feed.current?.missing ?? [];
     const rows = (this.feed.current?.rows ?? []).filter(({ state }) => state[0] > 0).sort((a, b) => b.state[0] - a.state[0]);
     return [
-      rows.slice(0, WARNINGS).map((row) => element("p", { key: row.id, class: "problem mild" }, withCommands(`A limit ${row.state[3]}: ${row.reason}. `),
+      rows.slice(0, WARNINGS).map((row) => element("p", { key: row.id, class: "problem mild" }, `A limit ${row.state[3]}: ${row.reason}. `,
         element("a", { href: "#/usage/" }, "See who writes"), ". Then let that program write less, free some space, or raise the limit.")),
       rows.length > WARNINGS && note(element("a", { href: "#/usage/" }, `${countText(rows.length - WARNINGS)} more limits are near, or refuse writes.`)),
+      missing.length > 0 && element("p", { class: "problem mild" },
+        `There is no report on the limits from ${missing.toSorted().join(", ")}, so this page cannot tell whether a limit refuses writes there. `,
+        "A member sends none if it is unreachable, or runs an older version."),
     ];
   }
 

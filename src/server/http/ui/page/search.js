@@ -8,6 +8,11 @@ import { linkTo, trail } from "./trail.js";
 
 const SCANNED = 5000; // keys of one request
 
+// What a search looks for. To find deleted keys, the member reads all its old revisions, which costs far more than the names.
+const EXISTING = { existing: true, deleted: false };
+const DELETED = { existing: false, deleted: true };
+const BOTH = { existing: true, deleted: true };
+
 // Only ASCII letters: other bytes are parts of characters.
 const lowerCase = (bytes) => bytes.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
 
@@ -23,10 +28,12 @@ export class SearchPage {
   // With a `prefix`, it lists only deleted keys, and only those below the prefix.
   constructor(text, prefix = null) {
     Object.assign(this, { text, prefix });
-    this.restart();
+    this.restart(prefix === null ? EXISTING : DELETED);
   }
 
-  restart() {
+  restart(asked) {
+    this.asked = asked;
+    this.sought = asked; // DELETED follows EXISTING if that has found nothing
     this.all = rangeOf(this.prefix ?? "");
     this.ranges = [this.all]; // that are left
     this.scanned = 0;
@@ -56,13 +63,15 @@ export class SearchPage {
     const { key, range_end, candidates } = this.ranges[0];
     const { header, kvs = [], more } = await call("kv/range", { key, range_end, limit: SCANNED, keys_only: true, serializable: true });
     const keys = kvs.map((kv) => fromBase64(kv.key));
-    const left = candidates ?? await this.onceDeleted({ key, range_end }, Number(header.revision), matches);
+    const left = candidates ?? (this.sought.deleted ? await this.onceDeleted({ key, range_end }, Number(header.revision), matches) : []);
     const passed = left.splice(0, more ? left.findLastIndex((name) => name <= keys.at(-1)) + 1 : left.length);
     const existing = new Set(keys);
     for (const name of passed) if (!existing.has(name)) this.found.set(name, true);
-    if (this.prefix === null) for (const name of keys.filter(matches)) this.found.set(name, false);
-    this.scanned += keys.length;
-    const goesOn = more && (this.prefix === null || left.length > 0);
+    if (this.sought.existing) {
+      for (const name of keys.filter(matches)) this.found.set(name, false);
+      this.scanned += keys.length;
+    }
+    const goesOn = more && (this.sought.existing || left.length > 0);
     this.ranges.splice(0, 1, ...(goesOn ? [{ key: toBase64(`${keys.at(-1)}\0`), range_end, candidates: left }] : []));
   }
 
@@ -76,6 +85,7 @@ export class SearchPage {
         if (!error.isDenied || this.ranges[0] !== this.all || this.prefix !== null) throw error;
         this.ranges = await readableRanges();
       }
+      if (this.ranges.length === 0 && this.found.size === 0 && !this.sought.deleted) [this.sought, this.ranges] = [DELETED, [this.all]];
     }
     await needLeader();
   }
@@ -92,7 +102,8 @@ export class SearchPage {
       `Found in ${countText(rows.length - deleted)} of ${countText(this.scanned)} keys${deleted > 0 ? `, and in ${deletedText(deleted)}` : ""}. `;
     return [
       trail(this.prefix ?? "", decodeText(this.text) ?? ""),
-      note(count, isBusy ? "Searching… " : `Searched ${ageText(this.started)} ago. `, button("Search again", () => this.feed.isBusy || this.restart())),
+      note(count, isBusy ? "Searching… " : `Searched ${ageText(this.started)} ago. `, button("Search again", () => this.feed.isBusy || this.restart(this.asked))),
+      !this.sought.deleted && !isBusy && note("Deleted keys are not included yet. ", button("Include deleted keys", () => this.feed.isBusy || this.restart(BOTH))),
       this.replayError && element("p", { class: "error" }, "Deleted keys are missing: ", adviceFor(this.replayError)),
       this.compacted > 0 && note(`Keys that were deleted before revision ${this.compacted} have been compacted, so the search cannot find them.`),
       rows.length > 0 && this.table.view(rows, { hasMore: !isBusy && this.ranges.length > 0, onMore: () => this.feed.again() }),

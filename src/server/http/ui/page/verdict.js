@@ -13,7 +13,7 @@ async function ask(member) {
 
 function problemView({ code, what, next }, revision) {
   const text = code === "noQuorum" ? `No quorum: ${what.replace(/^O/, "o")}` : what;
-  return element("p", { class: "problem" }, withCommands(`${text} ${next.replace("compaction REVISION", `compaction ${revision}`)}`));
+  return element("p", { class: "problem" }, `${text} `, withCommands(next.replace("compaction REVISION", `compaction ${revision}`)));
 }
 
 export class Verdict {
