@@ -158,13 +158,20 @@ def lost_connection(cluster, browser):
 
 
 def client_certificates(args, browser, authority):
-    cert, key = authority.path("member.pem"), authority.path("member.key")
-    demand = f"ssl_certificate {cert}; ssl_certificate_key {key}; ssl_client_certificate {authority.ca}; ssl_verify_client on;"
-    show = f"proxy_ssl_certificate {authority.path('client.pem')}; proxy_ssl_certificate_key {authority.path('client.key')};"
+    block = guide.Page("monitoring.md").block("# TLS and client certificates")
+    for printed, own in (("kvd-proxy-ca.pem", authority.ca), ("kvd-proxy.", authority.path("client.")),
+                         ("proxy.", authority.path("member."))):
+        block = block.replace(f"/etc/nginx/{printed}", own)
     with TlsCluster([args.implementation], both_sides(authority), authority) as cluster:
-        with nginx(server("8443 ssl", cluster.members[0], show, demand), 8443):
+        with nginx(block.replace("https://10.0.0.1:2379", cluster.members[0].client_url), 8443):
             works(cluster, browser, "nginx with client certificates on both sides", "https://127.0.0.1:8443")
             keeps_out(cluster, browser, "that nginx", "https://127.0.0.1:8443")
+            for command in ("user add root:secret", "user grant-role root root", "auth enable"):
+                cluster.kvctl(*command.split())
+            browser.open("https://127.0.0.1:8443/ui/")
+            script = "fetch('limits', { method: 'POST' }).then((response) => response.text()).then(arguments[0])"
+            assert "user name is empty" in browser.driver.execute_async_script(script)
+            testing.step("the proxy's certificate is no login for the limits")
 
 
 def in_firefox(cluster):
@@ -175,6 +182,8 @@ def in_firefox(cluster):
             browser.await_text(expected)
             browser.await_live()
         browser.search("/app/")
+        if "not included yet" in browser.await_text("Searched"):
+            browser.click("Include deleted keys")
         wait_until("the search finds deleted keys", lambda: re.search(r"/app/\d+ deleted", browser.text()), PATIENCE)
     testing.step("each tab works in Firefox")
 
