@@ -75,7 +75,7 @@ def wrong_flags(scene):
                          ("with a zone", "a", "--to-time=2020-01-01T00:00:00"),
                          ("needs --from", "a", "--before-delete", "--other-cluster")]:
         scene.refuses(says, *words, code=128)
-    scene.refuses("--to-time needs --from", "a", "--to-time=2020-01-01T00:00Z")
+    scene.refuses("before the archive begins", "a", "--to-time=2020-01-01T00:00Z")  # the member names its archive
     scene.refuses("in the future", "a", "--to-revision=99999")
     scene.refuses("has no deletion", "--prefix=none/", "--before-delete")
     scene.refuses("nothing.db", "a", "--from=nothing.db")

@@ -157,7 +157,7 @@ def filters(scene, archive):
     for flags, count in ((["--kind=Policy"], 2), (["--kind=delete"], 3), (["--kind=services,Secret,create"], 2),
                          ([archive, "--since=1h"], 6), ([archive, "--since=2100-01-01T00:00Z"], 0), ([archive, "--until=1h"], 0)):
         assert len(scene.history(ROOT, "--prefix", *flags)) == count, flags
-    assert "only an archive has times" in scene.cluster.kvctl("history", "a", "--since=1h", check=False).stderr
+    assert len(scene.history(ROOT, "--prefix", "--since=1h")) == 6, "the member names its archive"
     testing.step("history filters by kind and by time")
 
 
