@@ -126,7 +126,7 @@ def short_timeout(scene):
     keys.delete_prefix("/r/")
     scene.run("limit", "set", "/r/", "--writes-per-second=25")
     scene.run("undo", *exactly("/r/", revision), "--yes", "--command-timeout=2s", says="has 200 keys")
-    scene.run("limit", "list", "-w", "json", says="after its deadline")
+    assert "would come after its deadline" in scene.cluster.kvctl("status", check=False).stdout
     testing.step("the undo repeats a write that a rate has refused")
 
 

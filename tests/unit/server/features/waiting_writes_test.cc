@@ -161,13 +161,13 @@ TEST_F(WaitingWritesTest, AQueue_HoldsUpNothingElse) {
 }
 
 TEST_F(WaitingWritesTest, Renewals_DoNotWaitForTheDebtOfOtherWrites) {
-  Limit("/a/", R"({"writes_per_second":5,"bytes_per_second":10000})");
+  Limit("/a/", R"({"writes_per_second":1,"bytes_per_second":10000})");
   pb::TxnRequest batch;
-  for (int i = 0; i < 100; ++i)
+  for (int i = 0; i < 4; ++i)
     batch.add_success()->mutable_request_put()->set_key("/a/leases/shop/" + std::to_string(i));
   const auto expect_only_renewals_pass = [this] {
-    const PendingCall other = StartPut("/a/other", 1, Now() + seconds(5));
-    const PendingCall renewal = StartPut("/a/leases/kube-system/kube-scheduler", 500, Now() + seconds(5));
+    const PendingCall other = StartPut("/a/other", 1, Now() + seconds(1));
+    const PendingCall renewal = StartPut("/a/leases/kube-system/kube-scheduler", 500, Now() + seconds(1));
     EXPECT_LT(Finish({other, renewal}), 0.3);
     EXPECT_THAT(other->error(), HasSubstr("after its deadline"));
     EXPECT_EQ(renewal->error(), "");
