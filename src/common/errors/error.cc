@@ -176,6 +176,10 @@ bool IsErrorOfMember(std::string_view text) {
 }
 
 bool IsMemoryError(std::string_view text) {
+  // The reason of a limit can have that word too, even as a part of its prefix.
+  const Error error = ErrorFromText(text);
+  if (error == Error::kPrefixFull || error == Error::kTooManyWrites || error == Error::kUserWritesTooMuch)
+    return false;
   return text.find("memory") != std::string_view::npos;
 }
 

@@ -266,7 +266,9 @@ def mirror_at_limits(kvctl, source):
             while calls[-1] not in flood.ended:
                 flood.read_frame()
             with mirroring(kvctl, source, target.endpoints, "--prefix=large/", "--keep-extra") as process:
-                assert select.select([process.stderr], [], [], 30)[0] and "more slowly" in process.stderr.readline()
+                assert select.select([process.stderr], [], [], 30)[0], "the mirror says nothing"
+                said = process.stderr.readline()
+                assert "more slowly" in said, said
                 target.kvctl("limit", "remove", "large/")
                 wait_until("the copy", lambda: "key" in keys(target, "large/"), 60)
         target.kvctl("limit", "set", "full/", "--max-bytes=100")
