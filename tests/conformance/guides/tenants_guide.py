@@ -86,9 +86,10 @@ def move(args, old, scratch):
         assert new.run("kvctl get /tenant-b/pods/ --prefix --print-value-only").split() == ["1", "2"]
         assert new.run("kvctl get /tenant-b/state --hex") == old.run("kvctl get /tenant-b/state --hex")
         copy = old.script("$ kvctl snapshot save", "tenant-b", **{tenants.NEW_CLUSTER: new.urls[0]})
-        for typo, error in (("/tenant-b/x/", "there is nothing"), ("/tenant-/", "denied"), ("/tenant-b", "denied")):
+        for typo, code, error in (("/tenant-b/x/", 1, "there is nothing"), ("/tenant-/", 1, "denied"),
+                                  ("/tenant-b", 128, "ends with a slash")):
             done = old.attempt(copy.replace("--prefix /tenant-b/", f"--prefix {typo}"))
-            assert done.returncode == 1 and error in done.stderr, done
+            assert done.returncode == code and error in done.stderr, done
         old.shows("$ kvctl tenant remove", "tenant-b", answer="yes")
         assert "tenant-b" not in old.run("kvctl limit list; kvctl user list; kvctl role list; kvctl get / --prefix --keys-only")
     testing.step("a tenant moves")

@@ -188,7 +188,7 @@ def summary(cluster: Cluster, archive: str) -> None:
     assert sums(result(cluster, "history", "--summary", "--most=1"), "prefixes") == [("/tenant-b/deployments/shop/", 20)]
     assert result(cluster, "history", "--summary", "/registry/", "--prefix")["writes"] == 3
     run(cluster, "history", "--summary", says="\nfield managers\nrunaway ")
-    run(cluster, "history", "--summary", "--since=1h", code=128, says="only an archive has times")
+    run(cluster, "history", "--summary", "--since=1h", says="\nfield managers\n")  # from the member's archive
     run(cluster, "history", "--summary", "--diff", code=128, says="no effect")
     run(cluster, "history", "key", "--most=1", code=128, says="no effect")
 
