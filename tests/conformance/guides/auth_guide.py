@@ -7,15 +7,14 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import guide, testing
 from lib.bootstrap import Process, Scratch
-from lib.cluster import Cluster, clean_environment, wait_until
+from lib.cluster import Cluster, adjacent_ports, clean_environment, wait_until
 from lib.releases import released_etcd
-from lib.tenants import adjacent_ports
 
 
 def with_certificates(path):
     """"Turn authentication on", whose blocks show each command with its whole output."""
     with Scratch() as scratch:
-        file, port = f"{scratch}/cluster.yaml", adjacent_ports()
+        file, port = f"{scratch}/cluster.yaml", adjacent_ports()[0]
 
         def attempt(command):
             return subprocess.run(["bash", "-c", command], env={**clean_environment(), "PATH": path}, cwd=scratch,
