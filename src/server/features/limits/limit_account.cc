@@ -118,10 +118,7 @@ LimitAccount::Refusal LimitAccount::Refuse(Refusal refusal, base::Nanos now) {
 }
 
 void LimitAccount::Begin(const PutSizes& sizes, bool is_renewal) {
-  if (rates_.all != nullptr) {
-    rates_.all->Promise({sizes.puts, sizes.bytes});
-    if (is_renewal) rates_.renewals->Promise({sizes.puts, sizes.bytes});
-  }
+  if (rates_.all != nullptr) rates_.ToWaitFor(is_renewal)->Promise({sizes.puts, sizes.bytes});
   bytes_under_way_ += sizes.bytes;
   growth_under_way_ += sizes.growth;
 }
@@ -130,9 +127,8 @@ void LimitAccount::End(const PutSizes& sizes, bool is_renewal) {
   Begin({-sizes.puts, -sizes.bytes, -sizes.growth}, is_renewal);
 }
 
-void LimitAccount::Count(int64_t bytes, WriteCost puts, WriteCost largest, base::Nanos now) {
+void LimitAccount::Count(int64_t bytes, WriteCost puts) {
   written_ += bytes;
-  if (rates_.all != nullptr) rates_.all->Count(puts, largest, now);
   const base::MutexLock lock(mutex_);
   puts_ += puts;
 }

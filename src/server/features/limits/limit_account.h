@@ -49,8 +49,8 @@ class LimitAccount {
   // This member has proposed a request; the request has ended.
   void Begin(const PutSizes& sizes, bool is_renewal);
   void End(const PutSizes& sizes, bool is_renewal);
-  // Changes of any member were applied: `bytes` of records, among them `puts`. One transaction has put `largest` at most.
-  void Count(int64_t bytes, WriteCost puts, WriteCost largest, base::Nanos now);
+  // Changes of any member were applied: `bytes` of records, among them `puts`. The caller charges the rates.
+  void Count(int64_t bytes, WriteCost puts);
   // The store has changed without Count.
   void MeasureAgain() { Measure({}); }
 

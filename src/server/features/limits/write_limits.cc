@@ -319,8 +319,7 @@ WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const Requ
       // No event shows these bytes, but they are in the log, and so in the archive.
       if (const LimitRates& rates = account->rates(); has_conflict && rates.all != nullptr) {
         const WriteCost cost{0, sizes.bytes};
-        rates.all->Count(cost, cost, clock.Monotonic());
-        if (is_renewal) rates.renewals->Count(cost, cost, clock.Monotonic());
+        rates.ToWaitFor(is_renewal)->Count(cost, cost, clock.Monotonic());
       }
       account->End(sizes, is_renewal);
     }
@@ -415,9 +414,15 @@ void WriteLimits::CountChanges(absl::Span<const storage::Event> events) {
   }
   const base::Nanos now = clock_.Monotonic();
   for (const auto& [account, changes] : all) {
-    account->Count(changes.bytes, changes.puts, changes.largest, now);
-    if (changes.renewals.puts > 0)
-      account->rates().renewals->Count(changes.renewals, {1, changes.largest_renewal}, now);
+    account->Count(changes.bytes, changes.puts);
+    const LimitRates& rates = account->rates();
+    if (rates.all == nullptr) continue;
+    WriteCost others = changes.puts;
+    others += -changes.renewals;
+    rates.all->Count(others, changes.largest, now);
+    if (changes.renewals.puts == 0) continue;
+    rates.all->Drain(changes.renewals, now);
+    rates.renewals->Count(changes.renewals, {1, changes.largest_renewal}, now);
   }
   MeasureFree();
 }

@@ -50,6 +50,13 @@ void WriteRate::Count(WriteCost all, WriteCost largest, base::Nanos now) {
   bytes_.Take(all.bytes, largest.bytes);
 }
 
+void WriteRate::Drain(WriteCost cost, base::Nanos now) {
+  const base::MutexLock lock(mutex_);
+  Refill(now);
+  puts_.left -= std::clamp(puts_.left, 0.0, static_cast<double>(cost.puts));
+  bytes_.left -= std::clamp(bytes_.left, 0.0, static_cast<double>(cost.bytes));
+}
+
 void WriteRate::Refill(base::Nanos now) {
   if (now <= filled_at_) return;  // another thread has read the clock later
   const double seconds = std::chrono::duration<double>(now - filled_at_).count();

@@ -45,6 +45,8 @@ class WriteRate {
   }
   // Writes of any member were applied. `largest` is the most that one transaction has cost.
   void Count(WriteCost all, WriteCost largest, base::Nanos now);
+  // The same for writes that must leave no debt. They take only the tokens that are there.
+  void Drain(WriteCost cost, base::Nanos now);
 
   // The writes that wait at this member and fall under this limit.
   int waiting() const { return waiting_; }
@@ -70,8 +72,8 @@ class WriteRate {
   base::Nanos filled_at_ ABSL_GUARDED_BY(mutex_){0};
 };
 
-// Renewals of Kubernetes' Lease objects count against both rates of a limit, but wait only for their own. So the debt of
-// other writes never holds them up, and a client that writes both kinds gets at most twice the limit.
+// Renewals of Kubernetes' Lease objects wait only for their own rate, and leave no debt in the other one. So neither kind
+// of write starves the other, and a client that writes both kinds gets at most twice the limit.
 struct LimitRates {
   std::shared_ptr<WriteRate> all, renewals;  // both are null if the limit has no rate
 

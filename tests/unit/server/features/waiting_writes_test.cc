@@ -193,6 +193,15 @@ TEST_F(WaitingWritesTest, Renewals_KeepToTheRateAndCountForOtherWrites) {
   EXPECT_NEAR(Finish(StartPuts("/a/", 10)), 1, 0.3) << "the renewals have used up the burst";
 }
 
+TEST_F(WaitingWritesTest, RenewalsAtTheWholeRate_LeaveOtherWritesHalfOfIt) {
+  Limit("/a/", R"({"writes_per_second":10})");
+  const std::vector<PendingCall> renewals = StartPuts("/a/leases/shop/", 200);
+  const std::vector<PendingCall> others = StartPuts("/a/", 40);
+  EXPECT_LT(Finish(others), 8.5);
+  EXPECT_EQ(Failures(others), 0);
+  Finish(renewals);
+}
+
 TEST_F(WaitingWritesTest, SeveralLimits_AllHold) {
   Limit("/", R"({"writes_per_second":10})");
   std::vector<PendingCall> calls;
