@@ -43,7 +43,9 @@ class TenantAddCommand final : public Command {
     Exit made = MakeParts(client, parts);
     if (made.ok()) made = FindFiles(session.options());
     if (!made.ok()) {
-      made.message += "\nThe tenant is not complete. When you have removed the cause, run the command again.";
+      made.message +=
+          "\nThe tenant is not complete. When you have removed the cause, run the command again, and add "
+          "--adopt.";
       return made;
     }
     PrintFlags(session, accounts.auth_enabled);
