@@ -188,6 +188,7 @@ class FailoverCommand final : public Command {
       return member.is_read_replica ? "read replica" : member.is_learner ? "learner" : "voter";
     };
     std::vector<Row> rows;
+    rows.reserve(survivors_.size());
     for (const auto& [member, state] : survivors_) {
       rows.push_back({NameOf(member), role(member), base::StrCat(state.header().revision()),
                       base::StrCat(state.last_index()),
