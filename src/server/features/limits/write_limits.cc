@@ -153,18 +153,39 @@ bool HasFailedComparison(const ApplyOutcome& outcome) {
   return outcome.error == Error::kOk && !outcome.body.starts_with(kSucceeded);
 }
 
-bool MayHaveToWait(const ByAccount<PutSizes>& counted, bool is_renewal, base::Nanos now) {
-  return std::ranges::any_of(counted, [is_renewal, now](const auto& one) {
-    WriteRate* const rate = one.first->rates().ToWaitFor(is_renewal).get();
-    return rate != nullptr && (rate->waiting() > 0 || rate->Wait(now) > base::Nanos(0));
+bool HasPutOfLeaseObject(const storage::TxnOps& operations) {
+  return std::ranges::any_of(operations, [](const storage::TxnOp& operation) {
+    if (operation.put() != nullptr) return IsKeyOfLeaseObject(operation.put()->key);
+    const storage::TxnArgs* const txn = operation.txn();
+    return txn != nullptr && (HasPutOfLeaseObject(txn->success) || HasPutOfLeaseObject(txn->failure));
   });
 }
 
-RateClaim ClaimOf(const ByAccount<PutSizes>& counted, bool is_renewal) {
+// Only its effect shows which rate such a request pays into, so it waits for the debt of both.
+bool MayCountAsRenewal(const RequestView& request) {
+  if (request.put() != nullptr) return IsKeyOfLeaseObject(request.put()->key);
+  return HasPutOfLeaseObject(request.txn()->success) || HasPutOfLeaseObject(request.txn()->failure);
+}
+
+bool MayHaveToWait(const RequestView& request, const ByAccount<PutSizes>& counted, bool is_renewal,
+                   base::Nanos now) {
+  const auto is_busy = [now](WriteRate& rate) {
+    return rate.waiting() > 0 || rate.Wait(now) > base::Nanos(0);
+  };
+  return std::ranges::any_of(counted, [&](const auto& one) {
+    const LimitRates& rates = one.first->rates();
+    return rates.all != nullptr && (is_busy(*rates.ToWaitFor(is_renewal)) ||
+                                    (MayCountAsRenewal(request) && is_busy(*rates.renewals)));
+  });
+}
+
+RateClaim ClaimOf(const RequestView& request, const ByAccount<PutSizes>& counted, bool is_renewal) {
   RateClaim claim;
   for (const auto& [account, sizes] : counted) {
-    const std::shared_ptr<WriteRate>& rate = account->rates().ToWaitFor(is_renewal);
-    if (rate != nullptr) claim.parts.push_back({rate, {sizes.puts, sizes.bytes}});
+    const LimitRates& rates = account->rates();
+    if (rates.all == nullptr) continue;
+    claim.parts.push_back({rates.ToWaitFor(is_renewal), {sizes.puts, sizes.bytes}});
+    if (!is_renewal && MayCountAsRenewal(request)) claim.parts.push_back({rates.renewals, {}});
   }
   std::ranges::sort(claim.parts, {}, [](const RateClaim::Part& part) { return part.rate->id(); });
   return claim;
@@ -306,8 +327,8 @@ WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const Requ
     return ApplyOutcome{.error = refusal->error, .body = {}, .reason = std::move(refusal->limit)};
   }
   const bool is_renewal = IsRenewal(request);
-  if (!has_turn && MayHaveToWait(counted, is_renewal, now)) {
-    if (RateClaim claim = ClaimOf(counted, is_renewal); waiting_.MustWait(claim)) return claim;
+  if (!has_turn && MayHaveToWait(request, counted, is_renewal, now)) {
+    if (RateClaim claim = ClaimOf(request, counted, is_renewal); waiting_.MustWait(claim)) return claim;
   }
   for (const auto& [account, sizes] : counted) account->Begin(sizes, is_renewal);
   // The table keeps the accounts alive.

@@ -202,6 +202,23 @@ TEST_F(WaitingWritesTest, RenewalsAtTheWholeRate_LeaveOtherWritesHalfOfIt) {
   Finish(renewals);
 }
 
+TEST_F(WaitingWritesTest, PutOfALeaseObjectInAnotherForm_KeepsToTheRate) {
+  Limit("/a/", R"({"bytes_per_second":8000})");
+  pb::TxnRequest txn;
+  txn.add_success()->mutable_request_range()->set_key("/a/other");
+  pb::PutRequest* const put = txn.add_success()->mutable_request_put();
+  put->set_key("/a/leases/shop/one");
+  put->set_value(std::string(4000, 'x'));
+  const base::Nanos begun = Now();
+  for (int i = 0; i < 20; ++i) {
+    const PendingCall call = support::FakeUnaryCall::New(PathOf("KV/Txn"), txn.SerializeAsString(), *io_);
+    call->Start(methods_);
+    Finish({call});
+    ASSERT_EQ(call->error(), "");
+  }
+  EXPECT_GT(Now() - begun, seconds(7));
+}
+
 TEST_F(WaitingWritesTest, SeveralLimits_AllHold) {
   Limit("/", R"({"writes_per_second":10})");
   std::vector<PendingCall> calls;
