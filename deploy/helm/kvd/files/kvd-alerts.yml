@@ -440,7 +440,7 @@ groups:
           severity: critical
         annotations:
           summary: The volume of the archive of {{ $labels.job }} is nearly full.
-          description: It has no room for the next base backup and four more hours of writes. kvctl status names who writes most.
+          description: The archive's volume has too little free space for the next base backup and four more hours of writes. kvctl status names who writes most.
           runbook_url: file:///usr/share/doc/kvd/docs/monitoring.md#the-archive
 
       - alert: KvdBackupLostFiles
