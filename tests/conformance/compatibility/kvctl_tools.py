@@ -394,11 +394,11 @@ def main():
     kvctl = testing.need_helper(args, "kvctl")
     testing.real_etcd()
     with Cluster(args.implementation, size=3) as cluster:
+        top(kvctl, cluster)  # first, because it also shows the load of the seconds before
         old_commands(kvctl, cluster)
         member_that_starts(kvctl, args.implementation)
         failing_watch_commands(kvctl, cluster)
         password_after_a_colon(kvctl, cluster)
-        top(kvctl, cluster)
         usage(kvctl, cluster)
         limits(kvctl, cluster)
         with tempfile.TemporaryDirectory() as directory:
