@@ -15,6 +15,12 @@ constexpr size_t kTakenBytes = size_t{64} << 10;
 // The time limit is divided by this number when the process is close to its memory limit.
 constexpr int kUrgency = 10;
 
+// Whether other clients may be waiting for memory. Events and huge responses leave the shares of calls their room. But
+// beyond half of the budget they stop the watchers that are behind (MemoryWatch), and later other huge responses.
+bool IsNeededByOthers(const base::MemoryBudget& budget) {
+  return budget.IsUrgent() || budget.IsShort() || budget.used() > budget.limit() / 2;
+}
+
 }  // namespace
 
 EndedCall::EndedCall(base::MemoryBudget& budget, std::shared_ptr<std::atomic<size_t>> tally,
@@ -101,7 +107,7 @@ void ConnectionMemory::OnTimer() {
   const base::Nanos stall_limit = connection_.config().options.stall_limit / (urgent ? kUrgency : 1);
   if (load.waiting < kLittleBytes || load.taken - taken_ >= due_) {
     BeginInterval(load);
-  } else if (now - begun_ >= stall_limit && (urgent || budget().IsShort())) {
+  } else if (now - begun_ >= stall_limit && IsNeededByOthers(budget())) {
     budget().Refuse(base::MemoryBudget::Refusal::kConnection);
     return connection_.Close();
   }

@@ -401,6 +401,18 @@ TEST_F(Memory, ClientDoesNotRead_ClosedOnlyWhileMemoryIsShort) {
   EXPECT_EQ(budget_.refusals(Refusal::kConnection), 1u);
 }
 
+// Events for watchers leave the shares of calls their room. But they stop watchers that are behind, and huge responses.
+TEST_F(Memory, ClientDoesNotRead_ClosedWhileEventsTakeMostOfTheMemory) {
+  Start();
+  other_.Set({.other = 40 * kMiB});
+  Http2Client stalled(*server_), reader(*server_);
+  reader.OpenWindows();
+  for (Http2Client* client : {&stalled, &reader}) client->Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
+  EXPECT_EQ(reader.Finish(1), 1u);
+  EXPECT_TRUE(Becomes([&] { return server_->door().connections() == 1; }));
+  reader.AwaitPing();
+}
+
 TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes_AndKeepsThem) {
   Start();
   Http2Client client(*server_);
