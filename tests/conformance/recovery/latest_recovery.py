@@ -2,6 +2,7 @@
 
 forced: a forced start stops the old members, and a forgotten flag stops none.
 retried: a forced start that a quorum has refused does not succeed when that quorum is down.
+crashed: a forced start stops an old member that has crashed just after the forced member's first start.
 kept: a flag that an only member keeps asks none of its former addresses. After a restore, it makes no member deny its writes.
 wiped: a member that has lost its data, and boots first with a forgotten flag, is reported, and keeps nobody from starting.
 barred: a side without a leader does not start beside a recovery that does not know it.
@@ -78,6 +79,7 @@ def forced(args):
 def retried(args):
     with Cluster(args.implementation, 3) as cluster:
         first, *others = cluster.members
+        cluster.settle()  # only a member whose log shows that `first` has run shuts down for it
         first.stop()
         first.extra_args = [FORCE]
         first.start()
@@ -90,6 +92,22 @@ def retried(args):
         start(first)
         others[0].start()
         exits_with(others[0], FORCE)
+
+
+def crashed(args):
+    cluster = Cluster(args.implementation, 3)
+    old, absent, last = cluster.members
+    cluster.members.remove(last)
+    with cluster:
+        absent.kill()
+        cluster.members.append(last)
+        start(last)
+        # The log of `old` ends with the proof that `last` has run. Its commit index reaches the disk half a second later.
+        kill(old, last)
+        last.extra_args = [FORCE]
+        start(last)
+        old.start()
+        exits_with(old, FORCE)
 
 
 def kept(args):
@@ -406,8 +424,8 @@ def beside(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, retried, kept, wiped, barred, removed, retired, lured, settled,
-                                                  sandbox, clone, moved, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, retried, crashed, kept, wiped, barred, removed, retired, lured,
+                                                  settled, sandbox, clone, moved, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

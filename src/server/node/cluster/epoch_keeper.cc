@@ -75,6 +75,10 @@ bool EpochKeeper::may_publish() const {
   return !state().blank;
 }
 
+bool EpochKeeper::KnowsThatItHasRun(const Member* member) const {
+  return member != nullptr && (HasRun(member) || options_.published.contains(member->id));
+}
+
 EpochState EpochKeeper::state() const {
   base::MutexLock lock(mutex_);
   return state_;
@@ -137,8 +141,7 @@ absl::Status EpochKeeper::OnSilence(uint64_t peer) {
   const EpochState now = state();
   const std::shared_ptr<const ClusterView> view = parts_.members.View();
   const Member* const member = view->Find(peer);
-  const bool unproven =
-      now.origin != 0 && member != nullptr && !HasRun(member) && !options_.published.contains(peer);
+  const bool unproven = now.origin != 0 && member != nullptr && !KnowsThatItHasRun(member);
   const Kinship kinship = unproven ? silent_peers_.Judge(*member, now.blank) : Kinship::kSame;
   // This member may have published itself since it asked.
   const bool outdated = kinship == Kinship::kOwnLogLost && !now.blank;

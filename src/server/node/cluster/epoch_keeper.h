@@ -76,6 +76,9 @@ class EpochKeeper {
   }
   // False while the member is blank: it must first know its epoch, and store that it is about to take part.
   bool may_publish() const;
+  // Whether this member's data show that `member` has run in this epoch. After a crash, the proof may be in an
+  // entry that is not known to be committed. `member` may be null.
+  bool KnowsThatItHasRun(const Member* member) const;
   // The members that this one has refused in the last seconds.
   size_t refused_members() const;
   std::string GreetingFor(uint64_t peer) const;

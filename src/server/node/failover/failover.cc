@@ -131,7 +131,7 @@ kvdpb::Standing Failover::OwnStatusMessage() const {
   kvdpb::Standing own;
   const std::shared_ptr<const ClusterView> view = core_.cluster.View();
   for (const auto& [id, member] : view->members) {
-    if (id == view->local_id || HasRun(&member))
+    if (id == view->local_id || parts_.epoch.KnowsThatItHasRun(&member))
       own.mutable_member_urls()->Add(RanAt(member).begin(), RanAt(member).end());
     if (id == view->local_id) {
       own.set_name(member.name);
