@@ -59,7 +59,9 @@ StartPlan Decide(const Config& config, const StartFacts& facts, const StartAnswe
   if (IsNewlyForced(plan.kind) && facts.was_forced) {
     plan.objection = StartObjection::kFlagLeftOver;
   } else if (!answers.quorum_url.empty()) {
-    plan.objection = IsNewlyForced(plan.kind) ? StartObjection::kWouldSplit : StartObjection::kCancelled;
+    // The flag must not keep a recovery waiting until that quorum is briefly down.
+    const bool cancels = AwaitsFirstService(facts.failover) && plan.kind != StartKind::kForcedCopy;
+    plan.objection = cancels ? StartObjection::kCancelled : StartObjection::kWouldSplit;
   }
   plan.marks_objection = plan.objection == StartObjection::kWouldSplit && HasOthers(facts);
   // The file is about the operator's flag, and `kvctl failover` says nothing about that.

@@ -118,6 +118,9 @@ TEST(Decide, Table) {
 
       {"--force", Search::kAnyQuorum, kForcedRecovery, true},
       {"--force alone restored", Search::kAnyQuorum, kForcedRecovery, true},
+      {"--force alone restored quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kCancelled},
+      {"--force alone restored --skip-leader quorum", Search::kAnyQuorum, kForcedCopy, true,
+       Objection::kWouldSplit},
       {"--force quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit, true},
       {"--force alone quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit},
       {"--force alone shut-down quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit,
