@@ -78,11 +78,12 @@ absl::StatusOr<MemberStart::Opened> MemberStart::Run() {
 
 absl::Status MemberStart::CheckAlone() {
   absl::Status status = InspectOwnData();
-  if (status.ok() && !(facts_.has_data && config_.force_new_cluster))
-    status = EnforceBar(config_, facts_, {});
+  if (status.ok()) status = EnforceBar(config_, facts_, {});
   if (!status.ok()) return status;
   if (!facts_.has_data) return CheckFirstStart(config_);
-  if (facts_.database_damage.empty()) return status;
+  // Without an answer that shows a quorum, an objection records nothing.
+  status = EnforceObjection(config_, facts_, Decide(config_, facts_, {}), {});
+  if (!status.ok() || facts_.database_damage.empty()) return status;
   return absl::DataLossError(facts_.database_damage + "; a start gets a copy from another member");
 }
 

@@ -47,8 +47,8 @@ class MemberStart {
   // runs, and moves the files of an etcd away.
   absl::Status Finish();
 
-  // For --check-config, in place of Run: whether the data are intact and this member's, or, if there are
-  // none, whether the settings let the member found or join a cluster. Asks no other member.
+  // For --check-config, in place of Run: whether the data are intact, are this member's and allow this start,
+  // or, if there are none, whether the settings let the member found or join a cluster. Asks no other member.
   absl::Status CheckAlone();
   ReservedPorts& ports() { return ports_; }
   StartKind kind() const { return plan_.kind; }  // after Run

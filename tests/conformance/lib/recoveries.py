@@ -4,7 +4,7 @@ import subprocess
 import urllib.request
 
 from lib import testing
-from lib.cluster import Cluster, wait_until
+from lib.cluster import Cluster, clean_environment, wait_until
 
 PATIENCE = 90
 BARRED = "so this start could cause a split brain"
@@ -39,6 +39,12 @@ def start(*members):
 
 def exits_with(member, text):
     assert member.ended(PATIENCE) == 1 and text in member.log_tail(1), member.log_tail()
+
+
+def check_foresees(member, text):
+    done = subprocess.run([*member.command(), "--check-config"], env=clean_environment(), capture_output=True, text=True,
+                          timeout=PATIENCE, check=False)
+    assert done.returncode == 1 and text in done.stderr, done.stderr
 
 
 def await_report(*reporting):

@@ -25,7 +25,8 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, wait_until
-from lib.recoveries import BARRED, PATIENCE, await_report, exits_with, history_of, kvutl, listing, recover, save, start
+from lib.recoveries import (BARRED, PATIENCE, await_report, check_foresees, exits_with, history_of, kvutl, listing, recover, save,
+                            start)
 
 FORCE = "--force-new-cluster"
 MEETING = 3  # seconds; members of two sides that reach each other have judged by then
@@ -85,6 +86,7 @@ def retried(args):
         first.start()
         exits_with(first, "would split the cluster")
         kill(*others)
+        check_foresees(first, "left from the previous start")
         first.start()
         exits_with(first, "left from the previous start")
 

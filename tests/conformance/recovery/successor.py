@@ -18,7 +18,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import releases, testing
 from lib.cluster import Cluster, wait_until
-from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, recover, save, start, with_archive
+from lib.recoveries import PATIENCE, await_archive, check_foresees, exits_with, kvutl, recover, save, start, with_archive
 
 
 def quorum(args):
@@ -47,6 +47,7 @@ def quorum(args):
         for member in others:
             member.stop()
         for first.extra_args in (["--force-new-cluster"], []):
+            check_foresees(first, "was cancelled")
             first.start()
             exits_with(first, "was cancelled")
         testing.step("a quorum at the first start cancels the recovery for good")
