@@ -3,10 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "base/bytes.h"
 #include "base/executor.h"
-#include "base/log.h"
 #include "server/archive/epochs.h"
 #include "server/disk/data_version.h"
 #include "server/disk/epoch_state.h"
@@ -16,6 +14,7 @@
 #include "server/lease/lease_record.h"
 #include "server/membership/peers_file.h"
 #include "server/membership/renamed_data/renames.h"
+#include "server/recovery/quiet_replay.h"
 #include "server/recovery/restore/former_directories.h"
 #include "server/replica/succession_row.h"
 #include "storage/image/image_reader.h"
@@ -222,13 +221,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
 }
 
 std::optional<MemberFacts> ReadLastData(const OldData& old, const Config& settings) {
-  // The lines of the replay, such as "added member", would read like changes. The log of the library belongs
-  // to its program.
-  const bool hides_replay = !settings.library.is_embedded && base::LogEnabled(base::LogLevel::kInfo);
-  if (hides_replay) base::SetLogLevel(base::LogLevel::kError);
-  const absl::Cleanup show = [hides_replay] {
-    if (hides_replay) base::SetLogLevel(base::LogLevel::kInfo);
-  };
+  const QuietReplay quiet(settings);
   base::ThreadExecutor apply("apply"), background("background");
   const auto read = [&](DiskOptions disk) {
     disk.settings.max_learners = settings.max_learners;

@@ -90,6 +90,7 @@ def newer(args):
             for _ in range(2):
                 said = recover(args, member, source, f"--to-revision={kept}")
                 assert f"writes after revision {kept} are dropped" in said and finding in said, said
+                assert said.count("added member") == 1 and "opened the store" not in said, said
             start(member)
             assert term < member.status()["raftTerm"] < 2**31
         testing.step("newer local data stop a recovery without a point in time")

@@ -13,6 +13,7 @@
 #include "server/archive/epochs.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/log_membership.h"
+#include "server/recovery/quiet_replay.h"
 #include "server/recovery/replay/member_state.h"
 #include "server/recovery/restore/new_directory.h"
 #include "server/recovery/restore/repeated_revisions.h"
@@ -121,6 +122,7 @@ absl::StatusOr<std::vector<Member>> ReplayForMembers(archive::RecoveryPlanner& p
   } reader;
   archive::Wanted newest;
   if (absl::IsInvalidArgument(planner.Plan(newest).status())) newest.timeline = timeline;
+  const QuietReplay quiet(request.member);
   base::ThreadExecutor apply("apply"), background("background");
   const absl::StatusOr<Recovered> recovered =
       Recover(planner, newest,
@@ -221,6 +223,7 @@ absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const ar
   if (!request.voters && is_own && HasPointInTime(wanted))
     AddLaterMembers(from, wanted.timeline, scratch, request, *ancestry);
   const absl::StatusOr<MemberState> state = RecoverForMember(planner, *awaiting, request.given_raise, [&] {
+    const QuietReplay quiet(request.member);
     base::ThreadExecutor apply("apply"), background("background");
     return Recover(planner, wanted,
                    {.compare = !request.skip_hash_check, .max_learners = request.member.max_learners},
