@@ -51,6 +51,13 @@ if(KVD_HARDENING AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT KVD_SANITIZE)
   set_tests_properties(hardening PROPERTIES LABELS lint TIMEOUT 120)
 endif()
 
+# Where a link with archives fails, cmake/link-archives.sh silently takes the shared libraries. That must not happen on Debian 12.
+if(is_own_build AND kvd_links_archives)
+  add_test(NAME tool_libraries COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/tool_libraries.py
+    $<TARGET_FILE:kvctl> $<TARGET_FILE:kvutl>)
+  set_tests_properties(tool_libraries PROPERTIES LABELS lint TIMEOUT 120)
+endif()
+
 add_executable(planted_faults EXCLUDE_FROM_ALL planted_faults.cc)
 target_link_libraries(planted_faults PRIVATE kvd_warnings Threads::Threads)
 if(KVD_SANITIZE)

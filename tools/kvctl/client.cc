@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <future>
 #include <set>
+#include <typeinfo>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
@@ -16,6 +17,7 @@
 #include "client/messages.h"
 #include "client/remote_transport.h"
 #include "connection_options.h"
+#include "kvdpb/care.pb.h"
 #include "members/member_epoch.h"
 #include "net/status_code.h"
 #include "server/config/input_text.h"
@@ -39,6 +41,10 @@ embed::Limit LimitOf(absl::Duration timeout) {
 }
 
 const char* MethodName(const Client::Message& request, const Client::Message& response) {
+  // The calls of health probes. To build protobuf's descriptors would be a tenth of such a run.
+  if (typeid(response) == typeid(etcdserverpb::RangeResponse)) return "/etcdserverpb.KV/Range";
+  if (typeid(response) == typeid(etcdserverpb::AlarmResponse)) return "/etcdserverpb.Maintenance/Alarm";
+  if (typeid(response) == typeid(kvdpb::ProblemsResponse)) return "/kvdpb.Care/Problems";
   static std::mutex mutex;
   static auto* const names = new std::set<std::string>;
   const google::protobuf::FileDescriptor& file = *request.GetDescriptor()->file();
