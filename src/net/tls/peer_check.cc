@@ -26,14 +26,14 @@ bool NamesAnotherKey(X509_CRL* list, const Certificate& ca) {
          ASN1_OCTET_STRING_cmp(signer->keyid, own) != 0;
 }
 
-// After a rotation two CAs can have one name. A wrong signature alone is no proof that the list is the other one's,
-// and must not admit a revoked certificate.
-bool IsListOfNamesake(X509_CRL* list, const Certificate& issuer, const Bundle& trusted) {
-  if (X509_NAME_cmp(X509_CRL_get_issuer(list), X509_get_subject_name(issuer.x509.get())) != 0 ||
-      HasSignedList(issuer, list))
-    return false;
-  return NamesAnotherKey(list, issuer) ||
-         std::ranges::any_of(trusted.certificates, [&](const Certificate& ca) {
+// The signature comes first, because a list need not have its CA's exact name: cfssl reorders the parts of the name, and
+// drops some. After a rotation two CAs can have one name. A wrong signature alone is no proof that the list is the other
+// one's, and must not admit a revoked certificate.
+bool IsListOf(X509_CRL* list, const Certificate& issuer, const Bundle& trusted) {
+  if (HasSignedList(issuer, list)) return true;
+  return X509_NAME_cmp(X509_CRL_get_issuer(list), X509_get_subject_name(issuer.x509.get())) == 0 &&
+         !NamesAnotherKey(list, issuer) &&
+         std::ranges::none_of(trusted.certificates, [&](const Certificate& ca) {
            return ca.subject == issuer.subject && HasSignedList(ca, list);
          });
 }
@@ -45,12 +45,13 @@ bool IsRevoked(const Trust& trust, const Certificate& certificate, const Certifi
     return false;
   const std::vector<Certificate>& cas = trust.trusted->certificates;
   return std::ranges::any_of(*trust.revoked, [&](const CrlPtr& list) {
-    // This compares the name of the issuer too.
-    if (X509_CRL_get0_by_cert(list.get(), nullptr, certificate.x509.get()) != 1) return false;
-    if (issuer != nullptr) return !IsListOfNamesake(list.get(), *issuer, *trust.trusted);
+    if (X509_CRL_get0_by_serial(list.get(), nullptr, X509_get0_serialNumber(certificate.x509.get())) != 1)
+      return false;
+    if (issuer != nullptr) return IsListOf(list.get(), *issuer, *trust.trusted);
     const auto found =
         std::ranges::find_if(cas, [&](const Certificate& ca) { return HasIssued(ca, certificate); });
-    return found == cas.end() || !IsListOfNamesake(list.get(), *found, *trust.trusted);
+    if (found != cas.end()) return IsListOf(list.get(), *found, *trust.trusted);
+    return X509_NAME_cmp(X509_CRL_get_issuer(list.get()), X509_get_issuer_name(certificate.x509.get())) == 0;
   });
 }
 

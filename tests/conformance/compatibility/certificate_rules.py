@@ -283,6 +283,8 @@ def admission(starts):
         check(f"the serial number in the list of {title}",
               [probe((False, True), [lost]), probe(False, [leaf(other, serial=lost.serial)])],
               trusted_ca_file=pki.bundle([root, other]), crl_file=other.revoke(lost))
+    check("a list that spells the name of its CA differently, as those of cfssl can", [probe(True), probe(False, [lost])],
+          crl_file=ca(subject="another spelling", key=root.key).revoke(lost))
     check("a list with a wrong signature", [probe(False, [lost])], crl_file=crl[:-1] + bytes([crl[-1] ^ 1]))
     check("revocation list in PEM", [probe((False, True)), probe(False, [lost])], crl_file=pki.pem("X509 CRL", crl))
     check("damaged revocation list", (False, NO_START), log="no revocation list", crl_file=crl[:-9])
