@@ -83,8 +83,9 @@ bool OpenConnections::ContinueRound(const Trust& trust) {
 
 void OpenConnections::Judge(OpenConnection& connection, const Trust& trust) {
   if (connection.judged_by == trust) return;
+  if (!connection.refusal) connection.admitted_by = connection.judged_by.trusted;
   // The peer's CA may be in the block that cannot be read any more. The revocation lists count all the same.
-  const std::shared_ptr<const Bundle>& before = connection.judged_by.trusted;
+  const std::shared_ptr<const Bundle>& before = connection.admitted_by;
   const bool is_damaged = trust.trusted->skipped.size() > before->skipped.size();
   const Trust now{is_damaged ? before : trust.trusted, trust.revoked};
   if (connection.judged_by == now) return;

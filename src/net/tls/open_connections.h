@@ -30,8 +30,9 @@ struct OpenConnection {
 
   // After Add, for the rounds only.
   Trust judged_by;
-  std::optional<Refusal> refusal;  // by `judged_by`
-  int refusals = 0;                // rounds in a row
+  std::shared_ptr<const Bundle> admitted_by;  // the last CAs that have accepted the peer
+  std::optional<Refusal> refusal;             // by `judged_by`
+  int refusals = 0;                           // rounds in a row
 };
 
 class OpenConnections {

@@ -386,6 +386,21 @@ TEST_F(TlsSessionTest, TrustedFile_LacksTheCaForOneRound_EndsNoConnection) {
   EXPECT_TRUE(Passes(*pair.server, *pair.client));
 }
 
+TEST_F(TlsSessionTest, TrustedFile_IsCutOffAfterItLackedTheCaForOneRound_EndsNoConnection) {
+  const auto server = Make(ClientOptions("server"));
+  Pair pair;
+  ASSERT_TRUE(pair.Shake(*server, *Make(ClientOptions("client"))));
+  const std::string own = ReadText(ca_.file()), other = ReadText(other_ca_.file());
+  dir_.Write("ca.pem", other);
+  CheckConnections(*server, 1);
+  dir_.Write("ca.pem", other + own.substr(0, 200));
+  CheckConnections(*server);
+  EXPECT_TRUE(Passes(*pair.server, *pair.client));
+  dir_.Write("ca.pem", other);
+  CheckConnections(*server);
+  EXPECT_FALSE(Passes(*pair.server, *pair.client));
+}
+
 TEST_F(TlsSessionTest, TrustedFile_HasAlwaysHadADamagedBlock_DroppedCaEndsTheConnection) {
   const std::string other = ReadText(other_ca_.file()), damaged = other.substr(0, 200) + "\n";
   dir_.Write("ca.pem", damaged + ReadText(ca_.file()));
