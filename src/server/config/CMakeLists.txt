@@ -25,7 +25,7 @@ kvd_part(server config
     variables.cc
     yaml_tree.cc
   DEPS kvd_net_tls kvd_server_membership absl::status absl::statusor absl::strings absl::span
-  PRIVATE_DEPS kvd_base kvd_net_dns absl::time PkgConfig::YAML OpenSSL::Crypto)
+  PRIVATE_DEPS kvd_base kvd_net_client kvd_net_dns absl::time PkgConfig::YAML OpenSSL::Crypto)
 
 find_package(Git QUIET)
 set(KVD_GIT_SHA "not available")

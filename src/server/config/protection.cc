@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "base/strings.h"
+#include "net/client/proxy.h"
 
 namespace kvd::server {
 namespace {
@@ -49,6 +50,13 @@ std::string RequestForTls(const Port& port) {
   return flag == nullptr ? "" : base::StrCat("--", port.prefix, flag);
 }
 
+// A self-signed certificate keeps nobody out. It only encrypts, which traffic within the machine does not need.
+bool LosesNothingWithoutTls(const Port& port) {
+  const auto is_local = [](const Url& url) { return url.IsUnix() || net::IsLoopbackHost(url.Hostname()); };
+  return port.tls.auto_tls && port.tls.cert_file.empty() && !DemandsCertificate(port.tls) &&
+         std::ranges::all_of(port.plain, is_local);
+}
+
 // `may_lack_tls`: the member needs the settings for its own connections to others.
 void CheckPort(const Port& port, bool may_lack_tls, ParseResult& settings) {
   if (!port.has_tls && port.plain.empty()) return;
@@ -60,7 +68,8 @@ void CheckPort(const Port& port, bool may_lack_tls, ParseResult& settings) {
   const std::string request = RequestForTls(port);
   if (request.empty()) return;
   // A URL without TLS beside one with TLS is the operator's choice. The default URL is not.
-  if (!may_lack_tls && (!port.has_tls || !settings.Given(port.ListenFlag())) && !port.plain.empty()) {
+  const bool is_chosen = port.has_tls && settings.Given(port.ListenFlag());
+  if (!port.plain.empty() && !is_chosen && !may_lack_tls && !LosesNothingWithoutTls(port)) {
     settings.problems.push_back(
         {base::StrCat(request, " would not protect the ", port.side, " port, because ", Join(port.plain),
                       " has no TLS; give --", port.ListenFlag(), " an https URL, or remove ", request)});
@@ -78,8 +87,6 @@ bool MayLackPeerTls(const Port& peers, const ParseResult& settings, bool has_dat
   // A proxy may end TLS for this member, but the member then sees no certificates.
   if (HasSecureUrl(config.advertise_peer_urls))
     return settings.Given("listen-peer-urls") && !peers.tls.client_cert_auth && FilterOf(peers).empty();
-  // These certificates keep nobody out, and the member needs one as soon as a peer has an https URL.
-  if (RequestForTls(peers) == "--peer-auto-tls") return true;
   const bool founds_without_tls = !has_data && config.initial_cluster_state == ClusterState::kNew &&
                                   config.library.join.empty() && !config.initial_cluster.empty() &&
                                   !absl::StrContains(config.initial_cluster, "s://");

@@ -2,6 +2,7 @@
 
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -105,10 +106,18 @@ TEST(Protection, PeerCertificatesWithoutHttps_StartOnlyWhileTlsIsTurnedOn) {
   EXPECT_THAT(RefusalOf(first_step), HasSubstr("--peer-client-cert-auth would not protect the peer port"));
 }
 
-TEST(Protection, NewClusterWithSelfSignedPeers_MayTurnOnTlsLater) {
-  const std::string urls = absl::StrReplaceAll(kPeerUrls, {{"https", "http"}});
-  EXPECT_EQ(RefusalOf(urls + "--peer-auto-tls"), "");
-  EXPECT_THAT(RefusalOf(urls + "--peer-auto-tls --peer-trusted-ca-file=ca"), HasSubstr("would not protect"));
+TEST(Protection, SelfSignedCertificateWithoutHttps_IsRefusedIfTrafficLeavesTheMachine) {
+  EXPECT_EQ(RefusalOf(std::string(kPeerUrls) + "--auto-tls --peer-auto-tls"), "")
+      << "the example of etcd's manual";
+  for (const auto& [urls, prefix] : {std::pair(kClientUrls, "--"), std::pair(kPeerUrls, "--peer-")}) {
+    const std::string flags = absl::StrReplaceAll(urls, {{"https", "http"}}) + prefix + "auto-tls ";
+    EXPECT_THAT(RefusalOf(flags), HasSubstr("auto-tls would not protect"));
+    const std::string local = absl::StrReplaceAll(flags, {{"10.0.0.1", "127.0.0.1"}});
+    EXPECT_EQ(RefusalOf(local), "");
+    EXPECT_THAT(RefusalOf(local + prefix + "trusted-ca-file=ca"), HasSubstr("would not protect"));
+  }
+  const std::string first_step = absl::StrReplaceAll(kPeerUrls, {{"https", "http"}}) + "--peer-auto-tls";
+  EXPECT_EQ(RefusalOf(first_step, {}, "", {"m1.etcd/member"}), "");
 }
 
 TEST(Protection, FlagBesideTheFile_MaySpellTheSameValueDifferently) {
