@@ -27,7 +27,7 @@ build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-
 core_test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base python3 python3-etcd3 curl)  # `make test`
 test_packages=("${core_test_packages[@]}" nghttp2-client jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs xfsprogs prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates
-  nbdkit libnbd-bin fuse3 libnss3-tools nginx)
+  nbdkit libnbd-bin fuse3 libnss3-tools nginx busybox)
 dist_packages=(binutils ca-certificates debian-archive-keyring jq python3 python3-venv dpkg-dev debhelper mmdebstrap)
 long_test_packages=(buildah lintian postgresql systemd-container default-jdk-headless maven nftables btrfs-progs caddy firefox-esr)
 lint_packages=("${clang_linters[@]}" jq shellcheck python3 python3-venv nodejs npm)

@@ -53,7 +53,11 @@ rm "$name.csr"
 chmod 644 "$name.pem.new"
 # Whoever reads the old files must be able to read the renewed ones.
 for file in "$name.key" "$name.pem"; do
-  [[ ! -e $file ]] || { chown --reference="$file" "$file.new"; cp --attributes-only --preserve=mode "$file" "$file.new"; }
+  [[ -e $file ]] || continue
+  # The second form of stat is that of macOS. Only GNU's cp can copy an access control list without the content.
+  read -r owner mode < <(stat -Lc '%u:%g %a' "$file" 2> /dev/null || stat -Lf '%u:%g %Lp' "$file")
+  chown "$owner" "$file.new"
+  cp --attributes-only --preserve=mode "$file" "$file.new" 2> /dev/null || chmod "$mode" "$file.new"
 done
 mv "$name.key.new" "$name.key"
 mv "$name.pem.new" "$name.pem"

@@ -169,6 +169,12 @@ def owners_and_modes():
     renew = (os.path.join(DEPLOY, "certificates/make-certificates.sh"), "pki", "client", "app")
     run(*renew)
     assert replaced(["pki/app.key", "pki/app.pem"], *renew) == kept
+    # A workstation may lack GNU's tools.
+    testing.need_program("busybox")
+    os.mkdir("tools")
+    for tool in ("chmod", "chown", "cp", "stat"):
+        os.symlink(shutil.which("busybox"), f"tools/{tool}")
+    assert replaced(["pki/app.key", "pki/app.pem"], "env", f"PATH={os.getcwd()}/tools:{os.environ['PATH']}", *renew) == kept
     os.remove("pki/ca.key")
     authority = pathlib.Path("pki/ca.pem").read_bytes()
     run(*renew, code=1, says="not its ca.key")
