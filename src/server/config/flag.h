@@ -121,6 +121,8 @@ std::string GetFlag(const Flag& flag, const Draft& draft);
 std::string WithoutPasswords(const Flag& flag, std::string_view value);
 // The value for a message: in quotes, and without passwords.
 std::string Shown(const Flag& flag, std::string_view value);
+// Whether the value of the flag is the path of a file or directory.
+bool IsPath(const Flag& flag);
 // Whether the value, exactly as it is, names a file or directory that exists.
 bool NamesExistingFile(const Flag& flag, std::string_view value, const HostAccess& host_access);
 enum class Blanks { kRemove, kKeepInText };

@@ -37,12 +37,15 @@ std::string Shown(const Flag& flag, std::string_view value) {
   return Quoted(WithoutPasswords(flag, value));
 }
 
+bool IsPath(const Flag& flag) {
+  return flag.name.ends_with("-dir") || flag.name.ends_with("-file");
+}
+
 // etcd keeps a CR in the name of its data directory. Without the CR the member would start empty.
 bool NamesExistingFile(const Flag& flag, std::string_view value, const HostAccess& host_access) {
   if (!host_access.exists || value.empty()) return false;
   if (flag.name == "name") return host_access.exists(base::StrCat(value, ".etcd"));
-  return (flag.name.ends_with("-dir") || flag.name.ends_with("-file")) &&
-         host_access.exists(std::string(value));
+  return IsPath(flag) && host_access.exists(std::string(value));
 }
 
 std::string CleanValue(const Flag& flag, std::string_view value, Blanks blanks, const std::string& source,

@@ -24,9 +24,8 @@ Draft Finished(Draft draft, const HostAccess& host_access) {
 // The value that would count, in one spelling: "d", "d/" and "./d" are the same directory.
 std::string ResultOf(const Flag& flag, const Draft& draft, const HostAccess& host_access) {
   std::string value = GetFlag(flag, Finished(draft, host_access));
-  const std::string_view name = Resolve(flag).name;
-  if (name == "log-outputs" && value == "default") return "stderr";
-  if (value.empty() || !(name.ends_with("-dir") || name.ends_with("-file"))) return value;
+  if (Resolve(flag).name == "log-outputs" && value == "default") return "stderr";
+  if (value.empty() || !IsPath(Resolve(flag))) return value;
   std::filesystem::path path = ".";
   for (const std::filesystem::path& part : std::filesystem::path(value)) {
     if (!part.empty() && part != ".") path /= part;

@@ -15,7 +15,7 @@ namespace kvd::server {
 
 class Gate;
 
-// The user of the request's token, else that of its certificate.
+// The user of the request's token, else that of its certificate where net::CertificateUser lets it count.
 Caller ScraperOf(const Gate& gate, const net::HttpCall& call);
 // In Prometheus's text format: the limits that KeyGate::Limits shows to the caller.
 std::string LimitMetrics(Gate& gate, const Caller& caller);
