@@ -300,6 +300,7 @@ class FollowingTest(OneStore):
             mirror.reach(revision := self.store.put("m/b", "2"))
             mirror.check()
             self.assertEqual((dict(mirror), len(mirror), mirror.revision), ({b"m/a": b"1", b"m/b": b"2"}, 2, revision))
+            self.assertEqual(("m/a" in mirror, "m/" in mirror, "" in mirror, bool(mirror)), (True, False, False, True))
             self.assertEqual((mirror.get("m/c", 0), mirror.get("m/b").mod_revision), (0, revision))
             self.assertEqual(keys(changes.get(timeout=WAIT).events), [b"m/b"])
         self.assertRaises(kvd.ClosedError, len, mirror)

@@ -24,7 +24,7 @@ def wake_ups_of_clients():
     count = 0
     for path in pathlib.Path("/proc/self/task").glob("*/status"):
         with contextlib.suppress(OSError):  # the thread has ended
-            if re.match(r"Name:\s+kvd-(client|grpc)\n", status := path.read_text()):
+            if re.match(r"Name:\s+kvd-(client|socket)\n", status := path.read_text()):
                 count += int(re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", status)[1])
     return count
 
@@ -44,15 +44,11 @@ class CostTest(unittest.TestCase):
         return process
 
     def read_directly(self, store):
-        """A busy machine can make one attempt late, and the next reads then take the ordinary way."""
-        for _ in range(20):
-            before = wake_ups_of_clients()
-            for _ in range(100):
-                store.get("k")
-            if wake_ups_of_clients() - before < 20:
-                return
-            time.sleep(0.3)
-        self.fail("the reads pass other threads")
+        store.get("k")  # connects
+        before = wake_ups_of_clients()
+        for _ in range(100):
+            store.get("k")
+        self.assertLess(wake_ups_of_clients() - before, 20, "the reads pass other threads")
 
     def test_a_direct_read_sees_each_write_and_each_error(self):
         self.server()
@@ -112,6 +108,19 @@ class CostTest(unittest.TestCase):
                 assert reader["k"] == b"1"
                 resource.setrlimit(resource.RLIMIT_NOFILE, limits)
             """, self.data)
+
+    def test_a_mirror_counts_and_finds_its_keys_without_their_values(self):
+        run("""
+            import resource
+            def faults():
+                return resource.getrusage(resource.RUSAGE_THREAD).ru_minflt
+            with kvd.Store(timeout=60) as store, store.mirror() as mirror:
+                assert not mirror
+                mirror.reach(max(store.put(str(key), bytes(1 << 20)) for key in range(40)))
+                before = faults()
+                assert mirror and len(mirror) == len(list(mirror)) == 40 and "7" in mirror and "40" not in mirror
+                assert faults() - before < 1000, "a copy of the values has 10,000 pages"
+            """)
 
     def test_a_free_lock_takes_one_transaction_and_notices_an_early_deletion(self):
         store = self.store(client_url="127.0.0.1:0")

@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 """The CPU time of one call through each interface, in microseconds. docs/benchmarks.md has the method.
 
-The first table compares with SQLite. The second has each feature in each interface, on a small and a large input.
+The first table compares with SQLite. The second has the calls of a shared store. The third has each feature in each interface,
+on a small and a large input.
 """
 import argparse
+import asyncio
 import base64
 import ctypes
 import functools
@@ -24,6 +26,7 @@ from contextlib import ExitStack, chdir, closing
 from typing import Any, NamedTuple
 
 import kvd
+import kvd.aio
 
 ROUNDS = 5
 SERVE = "import kvd, sys\nwith kvd.Store(sys.argv[1], shared=True, sync=False): print(flush=True), sys.stdin.read()"
@@ -189,6 +192,43 @@ def copy_of(name: str) -> str:
     return path
 
 
+def guest_of_shared_store(stack: ExitStack) -> tuple[kvd.Store, Callable[[], float]]:
+    """A store that another process serves, and the clock of both processes."""
+    path = copy_of("kvd")
+    serving = stack.enter_context(subprocess.Popen([sys.executable, "-c", SERVE, path], stdin=subprocess.PIPE,
+                                                   stdout=subprocess.PIPE, env=SCRIPT_ENVIRONMENT))
+    assert serving.stdout and serving.stdout.readline()
+    return stack.enter_context(kvd.Store(path, shared=True, sync=False)), functools.partial(cpu_seconds, serving.pid)
+
+
+def compare_shared_calls() -> None:
+    async def get_in_asyncio(task: Task) -> float:
+        keys, began = task.keys(), clock()
+        for key in keys:
+            await wrapped.get(key)
+        return (clock() - began) / len(keys) * 1e6
+
+    def rewrite(_: Task, key: str) -> None:
+        store.transact(lambda attempt: attempt.put(key, attempt[key]))
+
+    with ExitStack() as stack:
+        store, clock = guest_of_shared_store(stack)
+        wrapped, reads, writes = kvd.aio.wrap(store), GET._replace(times=1000), PUT._replace(times=1000)
+        cells = {"SQLite's put": (interface(sqlite_calls(stack, copy_of("sqlite"), False)), writes),
+                 "put": (interface(python_calls(store), clock), writes),
+                 "get": (interface({"get": lambda _, key: store.get(key)}, clock), reads),
+                 "get in asyncio": (lambda task: asyncio.run(get_in_asyncio(task)), reads),
+                 "list of one key": (interface({"get": lambda _, key: store.list(key, 1)}, clock), reads),
+                 "transact on one key": (interface({"put": rewrite}, clock), writes)}
+        times = dict(zip(cells, medians(*cells.values()), strict=True))
+    print("\n| call of a shared store from Python | beside | its time | the other's | ratio |\n|---|---|--:|--:|--:|")
+    for name, beside in (("put", "SQLite's put"), ("get in asyncio", "get"), ("list of one key", "get"),
+                         ("transact on one key", "get")):
+        own, other = times[name], times[beside]
+        assert own and other
+        show(f"{name} | {beside}", [own, other, own / other])
+
+
 def compare_with_sqlite(module: ctypes.CDLL) -> None:
     def row(label: str, *cells: tuple[Interface, Task]) -> None:
         own, other = medians(*cells)
@@ -203,12 +243,8 @@ def compare_with_sqlite(module: ctypes.CDLL) -> None:
             pairs = {name: (native(module, stack, name, copy_of("kvd"), sync), in_c) for name in ("C++", "C")}
             pairs["Python"] = interface(python_calls(stack.enter_context(kvd.Store(copy_of("kvd"), sync=sync)))), in_python
             if not sync:
-                path = copy_of("kvd")
-                serving = stack.enter_context(subprocess.Popen([sys.executable, "-c", SERVE, path], stdin=subprocess.PIPE,
-                                                               stdout=subprocess.PIPE, env=SCRIPT_ENVIRONMENT))
-                assert serving.stdout and serving.stdout.readline()
-                guest = python_calls(stack.enter_context(kvd.Store(path, shared=True, sync=False)))
-                pairs["Python, shared store"] = interface(guest, functools.partial(cpu_seconds, serving.pid)), in_python
+                guest, clock = guest_of_shared_store(stack)
+                pairs["Python, shared store"] = interface(python_calls(guest), clock), in_python
             for name, (own, other) in pairs.items():
                 for task in (put,) if sync else (GET, put):
                     row(f"{name}: {task.name}{suffix}", (own, task), (other, task))
@@ -235,12 +271,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=pathlib.Path, default="build/release")
     parser.add_argument("--directory", default=".", help="on the disk to measure")
+    parser.add_argument("--shared", action="store_true", help="only the calls of a shared store")
     args = parser.parse_args()
     build = args.build.resolve()
-    module = ctypes.CDLL(build / "bench" / "libinterface_calls.so")
     with tempfile.TemporaryDirectory(dir=os.path.abspath(args.directory)) as directory, chdir(directory):
         prepare()
+        if args.shared:
+            return compare_shared_calls()
+        module = ctypes.CDLL(build / "bench" / "libinterface_calls.so")
         compare_with_sqlite(module)
+        compare_shared_calls()
         compare_interfaces(module, [build / "bin" / "kvctl", *sorted(build.parent.glob("etcd/3.7.*/etcdctl"))[-1:]])
 
 

@@ -438,12 +438,16 @@ KVD_C_API void kvd_watcher_free(kvd_watcher* watcher);
 KVD_C_API kvd_call* kvd_open_mirror(kvd_client* client, kvd_range keys,
                                     void (*on_change)(const kvd_response* changes, void* context),
                                     void* context, int64_t timeout_ms);
-/* These three have ended when they are returned. */
+/* These four have ended when they are returned. */
 KVD_C_API kvd_call* kvd_mirror_get(const kvd_mirror* mirror, kvd_bytes key);     /* Response: kvs */
 KVD_C_API kvd_call* kvd_mirror_list(const kvd_mirror* mirror, kvd_bytes prefix); /* Response: as kvd_read */
+KVD_C_API kvd_call* kvd_mirror_keys(const kvd_mirror* mirror, kvd_bytes prefix); /* the same, no values */
 KVD_C_API kvd_call* kvd_mirror_status(
     const kvd_mirror* mirror); /* fails unless it follows a member that has a leader */
 KVD_C_API int64_t kvd_mirror_revision(const kvd_mirror* mirror);
+/* The number of keys, and whether the mirror has a key. Both copy nothing. */
+KVD_C_API int64_t kvd_mirror_size(const kvd_mirror* mirror);
+KVD_C_API int kvd_mirror_contains(const kvd_mirror* mirror, kvd_bytes key);
 /* Ends when the mirror has this revision. */
 KVD_C_API kvd_call* kvd_mirror_reach(kvd_mirror* mirror, int64_t revision, int64_t timeout_ms);
 KVD_C_API void kvd_mirror_free(kvd_mirror* mirror);

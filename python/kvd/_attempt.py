@@ -7,14 +7,14 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from . import _library as c
-from . import _responses, _values
+from . import _responses
 from ._arguments import Data, duration, to_bytes
 from ._call import Call
 from ._connection import Connection
 from ._errors import ClosedError, CompactedError, timed_out
 from ._library import lib
-from ._options import LeaseLike, c_range, lease_id, read_options
-from ._txn import Delete, ModRevision, Put, Txn
+from ._options import LeaseLike, c_range, lease_id
+from ._txn import c_commit
 from ._values import Item
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ class AttemptBase:
             self._read.update((item.key, item) for item in _responses.items(response))
 
         return self._connection.call(lib.kvd_read, note, self._deadline - time.monotonic(), c_range(keys),
-                                     read_options(revision=self._revision))
+                                     c.ReadOptions(self._revision))
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
@@ -123,11 +123,8 @@ class AttemptBase:
             raise self._failure
         if not self._written:
             return True
-        # The comparison of a prefix finds new keys. Only that of each key finds a deletion.
-        when = [ModRevision(key) == (item.mod_revision if item else 0) for key, item in self._read.items()]
-        when += [ModRevision(_values.Range.prefix(prefix)) <= self._revision for prefix in self._listed]
-        then = [Delete(key) if item is None else Put(key, item.value, lease=item.lease) for key, item in self._written.items()]
-        return self._connection.call(lib.kvd_execute, _responses.yes, self._deadline - time.monotonic(), Txn(when, then)._txn)
+        commit = c_commit(self._read, self._listed, self._revision, self._written)
+        return self._connection.call(lib.kvd_execute, _responses.yes, self._deadline - time.monotonic(), commit)
 
 
 def schedule(connection: Connection, timeout: float | None) -> Iterator[tuple[float, float]]:

@@ -111,7 +111,8 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         attempts = schedule(self._connection, timeout)
         while True:
             deadline, pause = next(attempts)
-            time.sleep(pause)
+            if pause:
+                time.sleep(pause)
             attempt = Attempt(self._connection, deadline)
             with attempt._running():
                 result = body(attempt)

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import threading
 import time
 import types
@@ -57,8 +58,9 @@ _kept: set[Child] = set()  # and with them their connections
 
 
 class Connection:
-    def __init__(self, client: Handle, member: Handle | None, timeout: float, place: str) -> None:
+    def __init__(self, client: Handle, member: Handle | None, timeout: float, place: str, is_shared: bool = False) -> None:
         self.place = place
+        self._waits_briefly_from = 0 if is_shared else math.inf
         self._is_used = member is not None
         self._client: Handle | None = client
         self._member = member
@@ -98,6 +100,17 @@ class Connection:
 
     def call(self, function: Any, decode: Callable[[c.Response], T], timeout: float | None, *arguments: Any) -> Call[T]:
         return Call(function(self.handle(), *arguments, self.milliseconds(timeout)), decode)
+
+    def wait_briefly(self, read: Call[Any]) -> None:
+        """For an event loop. The server of a shared store usually responds in less time than it takes to wake the loop.
+
+        After a slow read the next ones do not wait, so a slow or suspended server takes only 1 % of the loop's time.
+        """
+        begun = time.monotonic()
+        if begun >= self._waits_briefly_from:
+            read.wait(0.001)
+            if time.monotonic() > begun + 0.00025:
+                self._waits_briefly_from = begun + 0.1
 
     def make(self, kind: str, detail: Any, function: Any, timeout: float | None, *arguments: Any) -> Call[Made]:
         """For a call that makes a kvd_KIND."""
@@ -215,7 +228,7 @@ def start(directory: Path | None, flags: Iterable[str], kind: type[Base], *, tim
         weakref.finalize(member, _process.callbacks.pop, number, None)
         weakref.finalize(member, _process.callbacks.pop, more.context, None)
         connection = Connection(Handle(lib.kvd_member_client(member), None, member), member, timeout,
-                                str(directory or "in memory"))
+                                str(directory or "in memory"), bool(more.shared))
         if settings.flag_count or settings.peer_url or settings.client_url or settings.cluster_size:
             _process.kept.add(connection)
         return connection

@@ -110,11 +110,14 @@ class MirrorBase(Child, Mapping[Data, bytes]):
             raise KeyError(key)
         return found.value
 
+    def __contains__(self, key: Data) -> bool:  # type: ignore[override]
+        return bool(lib.kvd_mirror_contains(self._open_handle(), c_bytes(key)))
+
     def __iter__(self) -> Iterator[bytes]:
-        return (item.key for item in self.list())
+        return (item.key for item in Call(lib.kvd_mirror_keys(self._open_handle(), c_bytes("")), _responses.items).outcome())
 
     def __len__(self) -> int:
-        return Call(lib.kvd_mirror_list(self._open_handle(), c_bytes("")), _responses.count).outcome()
+        return int(lib.kvd_mirror_size(self._open_handle()))
 
     def _copy(self) -> dict[bytes, bytes]:
         return {item.key: item.value for item in self.list()}

@@ -107,7 +107,8 @@ def get_item(self: Base, key: Data, revision: int, serializable: bool, timeout: 
 def list_items(self: Base, prefix: Keys = "", limit: int = 0, *, timeout: float | None = None,
                **options: Unpack[ReadOptions]) -> Call[Page]:
     """The Items with the prefix or in the Range, in the order of their keys, and the revision at which they were read."""
-    return self._connection.call(lib.kvd_read, _responses.page, timeout, c_prefix(prefix), read_options(limit, **options))
+    reading = read_options(limit, **options) if options else c.ReadOptions(0, integer(limit, "limit"))  # several times as fast
+    return self._connection.call(lib.kvd_read, _responses.page, timeout, c_prefix(prefix), reading)
 
 
 def count(self: Base, prefix: Keys = "", *, revision: int = 0, serializable: bool = False,

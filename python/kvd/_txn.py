@@ -1,7 +1,7 @@
 """The conditions and operations of transactions. Text stands for one key, and a Range for several."""
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from ctypes import pointer
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
 
@@ -9,7 +9,7 @@ from . import _library as c
 from . import _responses, _values
 from ._arguments import Data, c_bytes, integer, to_bytes, wrong_type
 from ._options import LeaseLike, ReadOptions, c_range, lease_id, read_options, write_options
-from ._values import Keys, Page
+from ._values import KINDS, Item, Keys, Page
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 _EQUAL, _NOT_EQUAL, _LESS, _GREATER = range(4)
 _READ, _WRITE, _ERASE, _TXN = range(4)
+_PREFIX = KINDS.index("prefix")
 
 
 class Condition:
@@ -165,3 +166,25 @@ class Txn(Operation):
         responses = response.responses[:response.response_count]
         return _values.TxnResult(bool(response.yes), response.revision,
                                  [done[at]._result(inner[0]) for at, inner in enumerate(responses)])
+
+
+def c_commit(read: Mapping[bytes, Item | None], listed: Collection[bytes], revision: int,
+             written: Mapping[bytes, Item | None]) -> c.Txn:
+    """Writes if no key that was read, and no prefix that was listed, has changed since `revision`. None: there is no such key.
+
+    It fills the structs in place, which takes a fraction of the time of a Txn.
+    """
+    compares, ops = (c.Compare * (len(read) + len(listed)))(), (c.Op * len(written))()
+    # The comparison of a prefix finds new keys. Only that of each key finds a deletion.
+    when = [(0, key, _EQUAL, item.mod_revision if item else 0) for key, item in read.items()]
+    when += [(_PREFIX, prefix, _LESS, revision + 1) for prefix in listed]
+    for at, (kind, key, relation, number) in enumerate(when):
+        compare = compares[at]
+        compare.keys = kind, (key, len(key))
+        compare.target, compare.relation, compare.number = ModRevision._target, relation, number
+    for at, (key, item) in enumerate(written.items()):
+        op = ops[at]
+        op.kind, op.keys.key = _ERASE if item is None else _WRITE, (key, len(key))
+        if item is not None:
+            op.value, op.write.lease = (item.value, len(item.value)), item.lease
+    return c.Txn(compares, len(compares), ops, len(ops))

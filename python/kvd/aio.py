@@ -104,7 +104,9 @@ class Client(Base):
         """An Item, or None. With a default it returns the value or the default, as a dict does."""
         if default is not NO_DEFAULT and _operations.is_empty_key(self, key):
             return default
-        return item_or_value(await _loop.result(_operations.get_item(self, key, revision, serializable, timeout)), default)
+        call = _operations.get_item(self, key, revision, serializable, timeout)
+        self._connection.wait_briefly(call)
+        return item_or_value(await _loop.result(call), default)
 
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout."""

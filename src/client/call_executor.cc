@@ -9,7 +9,8 @@ namespace {
 
 // Of the write that the thread begins; null if there is none.
 thread_local constinit const CallOptions* blocking_options = nullptr;
-thread_local constinit bool has_blocking_read = false;
+thread_local constinit std::optional<Time> blocks_until;
+thread_local constinit std::shared_ptr<AwaitableCall>* begun_call = nullptr;
 
 }  // namespace
 
@@ -27,16 +28,28 @@ bool BlockingWrite::TakeThread(bool member_syncs) {
   return options->timeout >= (member_syncs ? kForever : CallOptions().timeout);
 }
 
-BlockingRead::BlockingRead(bool is_allowed) {
-  has_blocking_read = is_allowed;
+BlockingCall::BlockingCall(Time until) {
+  blocks_until = until;
 }
 
-BlockingRead::~BlockingRead() {
-  has_blocking_read = false;
+BlockingCall::~BlockingCall() {
+  blocks_until.reset();
 }
 
-bool BlockingRead::TakeThread() {
-  return std::exchange(has_blocking_read, false);
+std::optional<Time> BlockingCall::TakeThread() {
+  return std::exchange(blocks_until, std::nullopt);
+}
+
+BegunCall::BegunCall(std::shared_ptr<AwaitableCall>* call) {
+  begun_call = call;
+}
+
+BegunCall::~BegunCall() {
+  begun_call = nullptr;
+}
+
+void BegunCall::Report(std::shared_ptr<AwaitableCall> call) {
+  if (begun_call != nullptr) *std::exchange(begun_call, nullptr) = std::move(call);
 }
 
 void CallExecutor::Begin(absl::FunctionRef<void()> first) {

@@ -6,13 +6,47 @@
 
 #include <memory>
 #include <mutex>
+#include <optional>
 
 #include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "base/executor.h"
+#include "client/waits.h"
 #include "kvd/status.h"
 
 namespace kvd::embed {
+
+// While this exists, the calling thread begins a call and will wait for it. The client of a shared store may then read the
+// response on that thread (embed/socket_transport.h), and block it until `until`. The call's limit ends that wait too.
+class BlockingCall {
+ public:
+  explicit BlockingCall(Time until = Time::max());
+  ~BlockingCall();
+  BlockingCall(const BlockingCall&) = delete;
+  BlockingCall& operator=(const BlockingCall&) = delete;
+
+  // Until when the transport may use the calling thread; given at most once for each call.
+  static std::optional<Time> TakeThread();
+};
+
+// The same for a thread that waits only later.
+class AwaitableCall {
+ public:
+  virtual ~AwaitableCall() = default;
+  // May return before the call has ended, so its result is awaited as usual afterwards. It may outlive its client.
+  virtual void Await(Time until) = 0;
+};
+
+// While this exists, the transport puts the call that the calling thread begins into `*call`, if it can be awaited.
+class BegunCall {
+ public:
+  explicit BegunCall(std::shared_ptr<AwaitableCall>* call);
+  ~BegunCall();
+  BegunCall(const BegunCall&) = delete;
+  BegunCall& operator=(const BegunCall&) = delete;
+
+  static void Report(std::shared_ptr<AwaitableCall> call);
+};
 
 // While this exists, the calling thread begins a write and will wait for it. A member in this process may then
 // write it on that thread (base/lent_thread.h), where nothing can interrupt it.
@@ -26,19 +60,9 @@ class BlockingWrite {
   // Whether the member may use the calling thread; true at most once for each write. The call has no stop token.
   // If the member syncs, it has no timeout either; otherwise at least the default one.
   static bool TakeThread(bool member_syncs);
-};
 
-// While this exists, the calling thread begins a read of one key and will wait for it. The client of a shared store may then
-// make it on that thread (embed/direct_reads.h), where no stop token can interrupt it.
-class BlockingRead {
- public:
-  explicit BlockingRead(bool is_allowed);
-  ~BlockingRead();
-  BlockingRead(const BlockingRead&) = delete;
-  BlockingRead& operator=(const BlockingRead&) = delete;
-
-  // Whether the transport may use the calling thread; true at most once for each read.
-  static bool TakeThread();
+ private:
+  const BlockingCall call_;
 };
 
 class CallExecutor final : public base::Executor, public std::enable_shared_from_this<CallExecutor> {

@@ -60,7 +60,7 @@ Result<int64_t> ClientImpl::Put(std::string_view key, std::string_view value, in
 
 Result<std::optional<KeyValue>> ClientImpl::Get(std::string_view key, int64_t revision,
                                                 const CallOptions& options) {
-  const BlockingRead blocking(!options.stop.stop_possible());
+  const BlockingCall blocking;
   const NoProgramCallbacks no_callbacks;
   return calls_.Get(key, revision, options).Get();
 }
@@ -130,10 +130,12 @@ void Client::Close() {
 }
 
 Result<Page> Client::Read(const KeyRange& keys, const ReadOptions& read, const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().Read(keys, read, options).Get();
 }
 
 Result<int64_t> Client::Count(const KeyRange& keys, const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().Count(keys, options).Get();
 }
 
@@ -168,6 +170,7 @@ Result<std::unique_ptr<Mirror>> Client::OpenMirror(const KeyRange& keys, MirrorO
 }
 
 Result<LeaseInfo> Client::GrantLease(std::chrono::seconds ttl, int64_t id, const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().GrantLease(ttl, id, options).Get();
 }
 
@@ -176,14 +179,17 @@ Result<LeaseInfo> Client::RenewLease(int64_t id, const CallOptions& options) {
 }
 
 Status Client::RevokeLease(int64_t id, const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().RevokeLease(id, options).Get();
 }
 
 Result<LeaseInfo> Client::DescribeLease(int64_t id, const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().DescribeLease(id, options).Get();
 }
 
 Result<std::vector<int64_t>> Client::ListLeases(const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().ListLeases(options).Get();
 }
 
@@ -206,6 +212,7 @@ Result<std::unique_ptr<Claim>> Client::Elect(std::string_view election, std::str
 }
 
 Result<std::optional<KeyValue>> Client::LeaderOf(std::string_view election, const CallOptions& options) {
+  const embed::BlockingCall blocking;
   return async().LeaderOf(election, options).Get();
 }
 

@@ -19,13 +19,12 @@
 
 #include "base/executor.h"
 #include "client/endpoints.h"
+#include "client/transport.h"
 #include "client/waits.h"
 #include "client/worker.h"
 #include "kvd/client.h"
 
 namespace kvd::embed {
-
-inline constexpr std::chrono::milliseconds kRoundPause{50};  // after each member has failed
 
 class Dialer {
  public:

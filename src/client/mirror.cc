@@ -10,6 +10,7 @@
 
 #include "client/activity.h"
 #include "client/follower.h"
+#include "client/mirror_keys.h"
 #include "client/program_signals.h"
 #include "kvd/async_client.h"
 
@@ -25,11 +26,26 @@ class MirroredKeys {
     const auto found = keys_.find(key);
     return found == keys_.end() ? std::nullopt : std::optional(found->second);
   }
-  Page List(std::string_view prefix) const {
+  bool Contains(std::string_view key) const {
+    const std::shared_lock lock(mutex_);
+    return keys_.contains(key);
+  }
+  size_t size() const {
+    const std::shared_lock lock(mutex_);
+    return keys_.size();
+  }
+  Page List(std::string_view prefix, bool keys_only = false) const {
     const std::shared_lock lock(mutex_);
     Page page{.revision = revision_};
-    for (auto at = keys_.lower_bound(prefix); at != keys_.end() && at->first.starts_with(prefix); ++at)
-      page.kvs.push_back(at->second);
+    for (auto at = keys_.lower_bound(prefix); at != keys_.end() && at->first.starts_with(prefix); ++at) {
+      const KeyValue& kv = at->second;
+      page.kvs.push_back({.key = kv.key,
+                          .value = keys_only ? std::string() : kv.value,
+                          .create_revision = kv.create_revision,
+                          .mod_revision = kv.mod_revision,
+                          .version = kv.version,
+                          .lease = kv.lease});
+    }
     page.count = static_cast<int64_t>(page.kvs.size());
     return page;
   }
@@ -235,6 +251,10 @@ class MirrorImpl final : public Mirror {
     return mirroring_->Reach(wanted, options);
   }
 
+  static const MirroredKeys& KeysIn(const Mirror& mirror) {
+    return static_cast<const MirrorImpl&>(mirror).mirroring_->keys();
+  }
+
  private:
   const std::shared_ptr<Mirroring> mirroring_;
 };
@@ -248,6 +268,19 @@ void Mirroring::OnState(Page all) {
 }
 
 }  // namespace
+
+size_t SizeOfMirror(const Mirror& mirror) {
+  return MirrorImpl::KeysIn(mirror).size();
+}
+
+bool MirrorContains(const Mirror& mirror, std::string_view key) {
+  return MirrorImpl::KeysIn(mirror).Contains(key);
+}
+
+Page KeysOfMirror(const Mirror& mirror, std::string_view prefix) {
+  return MirrorImpl::KeysIn(mirror).List(prefix, /*keys_only=*/true);
+}
+
 }  // namespace embed
 
 Future<Result<std::unique_ptr<Mirror>>> AsyncClient::OpenMirror(const KeyRange& keys, MirrorOptions mirror,

@@ -140,23 +140,10 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
     if (done->status.ok()) return End({}, ToString(done->response));
     Status status = ToStatus(done->status);
     if (IsTransient(status)) dialer_.Avoid(done->route);
-    if (is_overdue_ || !MayRepeat(status)) return EndAfterSending(status);
+    if (is_overdue_ || !MayRepeat(request_, status, repeats_, dialer_.size())) return EndAfterSending(status);
     last_ = std::move(status);
     if (++repeats_ % dialer_.size() != 0) return Connect();
     loop_.PostAfter(kRoundPause, std::bind_front(&RemoteCall::Connect, shared_from_this()));
-  }
-
-  bool MayRepeat(const Status& status) const {
-    // A certificate needs no new token.
-    if (ErrorOf(status) == Error::kAuthOldRevision) return request_.token.empty() && repeats_ == 0;
-    if (!request_.endpoint.empty()) return false;
-    const bool is_lost = status.code() == Code::kUnavailable || status.code() == Code::kCancelled;
-    if (!IsRefusal(status) && (!is_lost || request_.method.kind == Method::Kind::kWrite)) return false;
-    // Waiting does not change the role of a member.
-    if (request_.limit.one_round || (IsRefusal(status) && !SaysNoLeader(status)))
-      return repeats_ < dialer_.size();
-    // A write that is under way at the deadline would have an unknown outcome.
-    return repeats_ + 1 < dialer_.size() || Now() + 4 * kRoundPause < request_.limit.deadline;
   }
 
   void Abort(const Status& why) {
@@ -171,12 +158,7 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
     EndAfterSending(why);
   }
 
-  // The last attempt of a read may have had too little time to get the same error as the one before.
-  void EndAfterSending(const Status& why) {
-    const bool is_late_read =
-        why.code() == Code::kDeadlineExceeded && request_.method.kind != Method::Kind::kWrite;
-    End(is_late_read && IsErrorOfMember(last_.message()) ? last_ : AfterSending(request_.method, why), "");
-  }
+  void EndAfterSending(const Status& why) { End(AfterLastAttempt(request_.method, why, last_), ""); }
 
   void End(Status status, std::string response) {
     wait_->End();

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/call_executor.h"
 #include "client/connection.h"
 #include "kvd/client.h"
 
@@ -62,6 +63,7 @@ class AttemptImpl final : public Attempt {
       txn.conditions.push_back(Compare::ModRevision(KeyRange::Prefix(prefix), Is::kLess, revision_ + 1));
     for (const auto& [key, kv] : writes_)
       txn.then.push_back(kv ? Op::Write(key, kv->value, {.lease = kv->lease}) : Op::Erase(key));
+    const BlockingCall blocking;
     const Result<TxnResult> done = client_.Execute(txn, limit_.Rest()).Get();
     if (!done.ok()) return done.status();
     return done->conditions_held ? std::optional(done->revision) : std::nullopt;
@@ -72,6 +74,7 @@ class AttemptImpl final : public Attempt {
   using Keys = std::map<std::string, std::optional<KeyValue>, std::less<>>;
 
   Result<Page> Read(const KeyRange& keys) {
+    const BlockingCall blocking;
     Result<Page> page = client_.Read(keys, {.revision = revision_}, limit_.Rest()).Get();
     if (page.ok()) revision_ = page->revision;
     if (failure_.ok()) failure_ = page.status();

@@ -46,4 +46,22 @@ bool IsTransient(const Status& status) {
          status.code() == Code::kCancelled || IsRefusal(status);
 }
 
+bool MayRepeat(const Request& request, const Status& status, size_t repeats, size_t members) {
+  // A certificate needs no new token.
+  if (ErrorOf(status) == Error::kAuthOldRevision) return request.token.empty() && repeats == 0;
+  if (!request.endpoint.empty()) return false;
+  const bool is_lost = status.code() == Code::kUnavailable || status.code() == Code::kCancelled;
+  if (!IsRefusal(status) && (!is_lost || request.method.kind == Method::Kind::kWrite)) return false;
+  // Waiting does not change the role of a member.
+  if (request.limit.one_round || (IsRefusal(status) && !SaysNoLeader(status))) return repeats < members;
+  // A write that is under way at the deadline would have an unknown outcome.
+  return repeats + 1 < members || Now() + 4 * kRoundPause < request.limit.deadline;
+}
+
+Status AfterLastAttempt(Method method, const Status& why, const Status& before) {
+  // The last attempt of a read may have had too little time to get the same error as the one before.
+  const bool is_late_read = why.code() == Code::kDeadlineExceeded && method.kind != Method::Kind::kWrite;
+  return is_late_read && IsErrorOfMember(before.message()) ? before : AfterSending(method, why);
+}
+
 }  // namespace kvd::embed

@@ -5,6 +5,8 @@
 // except Refuse and Stop.
 #pragma once
 
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -16,6 +18,8 @@
 #include "kvd/status.h"
 
 namespace kvd::embed {
+
+inline constexpr std::chrono::milliseconds kRoundPause{50};  // after each member has failed
 
 struct Method {
   enum class Kind {
@@ -97,5 +101,9 @@ bool IsRefusal(const Status& status);
 Status AfterSending(Method method, Status status);
 // Whether the same request may succeed later, or at another member.
 bool IsTransient(const Status& status);
+// Whether a client that knows so many `members` sends the request again, after `repeats` repetitions and then this error.
+bool MayRepeat(const Request& request, const Status& status, size_t repeats, size_t members);
+// As AfterSending, for a request that is not repeated any more. `before`: the error of the attempt before, or OK.
+Status AfterLastAttempt(Method method, const Status& why, const Status& before);
 
 }  // namespace kvd::embed

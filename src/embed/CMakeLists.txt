@@ -2,7 +2,6 @@
 kvd_include_link(embed)
 add_library(kvd_embed SHARED c/c.cc
   cluster_steps.cc
-  direct_reads.cc
   fork_guard.cc
   local_transport.cc
   log.cc
@@ -19,7 +18,8 @@ add_library(kvd_embed SHARED c/c.cc
   temporary_directory.cc
   write_thread.cc)
 kvd_compile_together(kvd_embed hidden)
-target_sources(kvd_embed PRIVATE c/c_admin.cc c/c_arguments.cc c/c_call.cc c/c_client.cc c/c_member.cc c/c_response.cc)
+target_sources(kvd_embed PRIVATE c/c_admin.cc c/c_arguments.cc c/c_call.cc c/c_client.cc c/c_member.cc c/c_response.cc
+  socket_line.cc socket_transport.cc)
 add_library(kvd::kvd ALIAS kvd_embed)
 set_target_properties(kvd_embed PROPERTIES OUTPUT_NAME kvd EXPORT_NAME kvd
   CXX_VISIBILITY_PRESET hidden KVD_ROCKSDB_SHARED ON)

@@ -29,7 +29,6 @@
 #include "client/client.h"
 #include "client/prefix_transport.h"
 #include "client/program_signals.h"
-#include "client/remote_transport.h"
 #include "embed/cluster_steps.h"
 #include "embed/fork_guard.h"
 #include "embed/member_config.h"
@@ -38,6 +37,7 @@
 #include "embed/process_exit.h"
 #include "embed/serving_sign.h"
 #include "embed/shared_options.h"
+#include "embed/socket_transport.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
@@ -230,14 +230,9 @@ class MemberImpl final : public Member {
     MemberTransport* transport = nullptr;
     const auto make_transport = [&](base::Executor& loop, Waits& waits) {
       std::unique_ptr<Transport> remote;
-      std::unique_ptr<DirectReads> direct;
-      if (!config_.socket.empty()) {
-        remote = MakeRemoteTransport(
-            {std::make_shared<Endpoints>(std::vector{"unix:" + config_.socket}, channel::Options())}, loop,
-            waits);
-        direct = std::make_unique<DirectReads>(config_.shared_dir->fd);
-      }
-      auto made = std::make_unique<MemberTransport>(std::move(remote), std::move(direct), loop, waits);
+      if (!config_.socket.empty())
+        remote = MakeSocketTransport(config_.shared_dir->fd, config_.socket, loop, waits);
+      auto made = std::make_unique<MemberTransport>(std::move(remote), loop, waits);
       transport = made.get();
       return WithPrefix(settings.prefix, std::move(made));
     };

@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "client/call_executor.h"
 #include "client/endpoints.h"
 
 namespace kvd::embed {
@@ -68,10 +67,6 @@ void MemberTransport::Unary(Request request, Reply reply) {
         return Postpone(std::move(request), std::move(reply), std::move(led));
     }
     return current->Unary(std::move(request), std::move(reply));
-  }
-  if (current == remote_.get() && BlockingRead::TakeThread()) {
-    if (std::optional<Result<std::string>> read = direct_->Try(request))
-      return reply(read->status(), read->ok() ? *std::move(*read) : "");
   }
   current->Unary(
       std::move(request), [this, done = std::move(reply)](Status status, std::string response) mutable {

@@ -10,21 +10,15 @@
 #include <list>
 #include <mutex>
 
-#include "embed/direct_reads.h"
 #include "embed/local_transport.h"
 
 namespace kvd::embed {
 
 class MemberTransport final : public Transport {
  public:
-  // `remote` and `direct` are both null unless the store is shared.
-  MemberTransport(std::unique_ptr<Transport> remote, std::unique_ptr<DirectReads> direct,
-                  base::Executor& loop, Waits& waits)
-      : remote_(std::move(remote)),
-        direct_(std::move(direct)),
-        current_(remote_.get()),
-        loop_(loop),
-        waits_(waits) {}
+  // `remote` is null unless the store is shared.
+  MemberTransport(std::unique_ptr<Transport> remote, base::Executor& loop, Waits& waits)
+      : remote_(std::move(remote)), current_(remote_.get()), loop_(loop), waits_(waits) {}
 
   void Attach(const server::MemberServer& member, bool syncs);
   // As LocalTransport::End. Further calls wait.
@@ -44,9 +38,7 @@ class MemberTransport final : public Transport {
   Status Reachability(const std::string& endpoint) override;
   void Refuse(const Status& why) override;
   void Stop() override {
-    if (remote_ == nullptr) return;
-    direct_->Stop();
-    remote_->Stop();
+    if (remote_ != nullptr) remote_->Stop();
   }
 
  private:
@@ -56,7 +48,6 @@ class MemberTransport final : public Transport {
   void Postpone(Request request, Reply reply, Status cause);
 
   const std::unique_ptr<Transport> remote_;
-  const std::unique_ptr<DirectReads> direct_;
   std::atomic<Transport*> current_;  // null: calls wait
   base::Executor& loop_;
   Waits& waits_;

@@ -110,8 +110,13 @@ const char* kvd_error(void) {
 }
 
 int kvd_call_wait(kvd_call* call, int64_t wait_ms) {
-  const std::chrono::milliseconds time = kvd::embed::TimeoutFromC(wait_ms);
+  std::chrono::milliseconds time = kvd::embed::TimeoutFromC(wait_ms);
   if (call->source != nullptr) {
+    if (call->awaitable != nullptr && wait_ms > 0) {
+      const kvd::embed::Limit limit{kvd::embed::After(time)};
+      call->awaitable->Await(limit.deadline);
+      time = std::max(limit.Rest().timeout, std::chrono::milliseconds(0));
+    }
     if (!call->source->Fetch(time, *call->ending)) return KVD_PENDING;
     call->source = nullptr;
   }

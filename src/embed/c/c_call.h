@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "client/call_executor.h"
 #include "client/program_signals.h"
 #include "embed/c/c_response.h"
 #include "kvd/c.h"
@@ -102,6 +103,7 @@ struct kvd_call {
   std::shared_ptr<kvd::embed::CEnding> ending = std::make_shared<kvd::embed::CEnding>();
   std::unique_ptr<kvd::embed::CSource>
       source;  // null: `ending` is finished, or another thread will finish it
+  std::shared_ptr<kvd::embed::AwaitableCall> awaitable;  // may be null
 };
 
 namespace kvd::embed {
@@ -111,6 +113,7 @@ template <typename Start>
 kvd_call* BeginCall(int64_t timeout_ms, Start start) {
   const NoProgramCallbacks no_callbacks;  // kvd_call_notify takes the signal mask of its own caller
   auto* call = new kvd_call;
+  const BegunCall begun(&call->awaitable);
   call->source.reset(new CFutureSource(start(CallOptions{TimeoutFromC(timeout_ms), call->stop.get_token()})));
   return call;
 }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/call_executor.h"
+#include "client/mirror_keys.h"
 #include "embed/c/c_arguments.h"
 #include "embed/c/c_call.h"
 #include "embed/c/c_handles.h"
@@ -76,7 +77,8 @@ kvd_call* kvd_read(kvd_client* client, kvd_range keys, const kvd_read_options* o
 
 kvd_call* kvd_read_key(kvd_client* client, kvd_bytes key, const kvd_read_options* options,
                        int64_t timeout_ms) {
-  const kvd::embed::BlockingRead blocking(/*is_allowed=*/true);  // nobody can cancel the call yet
+  // Nobody can cancel the call yet, and Python handles no signal.
+  const kvd::embed::BlockingCall blocking(kvd::embed::After(std::chrono::milliseconds(100)));
   return kvd_read(client, kvd_only(key), options, timeout_ms);
 }
 
@@ -199,6 +201,18 @@ kvd_call* kvd_mirror_get(const kvd_mirror* mirror, kvd_bytes key) {
 
 kvd_call* kvd_mirror_list(const kvd_mirror* mirror, kvd_bytes prefix) {
   return EndedCall(kvd::Result<kvd::Page>(mirror->object->List(FromC(prefix))));
+}
+
+kvd_call* kvd_mirror_keys(const kvd_mirror* mirror, kvd_bytes prefix) {
+  return EndedCall(kvd::Result<kvd::Page>(kvd::embed::KeysOfMirror(*mirror->object, FromC(prefix))));
+}
+
+int64_t kvd_mirror_size(const kvd_mirror* mirror) {
+  return static_cast<int64_t>(kvd::embed::SizeOfMirror(*mirror->object));
+}
+
+int kvd_mirror_contains(const kvd_mirror* mirror, kvd_bytes key) {
+  return kvd::embed::MirrorContains(*mirror->object, FromC(key));
 }
 
 kvd_call* kvd_mirror_status(const kvd_mirror* mirror) {

@@ -34,7 +34,6 @@ class GrpcConnection {
     uint32_t max_message_bytes = 4 << 20;
     std::shared_ptr<const TlsContext> tls = nullptr;  // needed for https URLs
     std::shared_ptr<Routes> routes = nullptr;         // null: connect directly
-    bool repeats_calls = false;                       // sends kRepeatsCallsMark (net/client_mark.h)
   };
   using Metadata = std::vector<std::pair<std::string, std::string>>;  // names in lower case
 
