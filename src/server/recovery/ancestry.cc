@@ -221,7 +221,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
 }
 
 std::optional<MemberFacts> ReadLastData(const OldData& old, const Config& settings) {
-  const QuietReplay quiet(settings);
+  const QuietReplay quiet(settings, base::LogLevel::kError);
   base::ThreadExecutor apply("apply"), background("background");
   const auto read = [&](DiskOptions disk) {
     disk.settings.max_learners = settings.max_learners;

@@ -11,9 +11,10 @@ namespace kvd::server {
 
 class QuietReplay {
  public:
-  explicit QuietReplay(const Config& settings)
+  // `shown`: the lowest level that is still logged.
+  QuietReplay(const Config& settings, base::LogLevel shown)
       : hides_(!settings.library.is_embedded && base::LogEnabled(base::LogLevel::kInfo)) {
-    if (hides_) base::SetLogLevel(base::LogLevel::kError);
+    if (hides_) base::SetLogLevel(shown);
   }
   ~QuietReplay() {
     if (hides_) base::SetLogLevel(base::LogLevel::kInfo);

@@ -122,7 +122,7 @@ absl::StatusOr<std::vector<Member>> ReplayForMembers(archive::RecoveryPlanner& p
   } reader;
   archive::Wanted newest;
   if (absl::IsInvalidArgument(planner.Plan(newest).status())) newest.timeline = timeline;
-  const QuietReplay quiet(request.member);
+  const QuietReplay quiet(request.member, base::LogLevel::kWarn);
   base::ThreadExecutor apply("apply"), background("background");
   const absl::StatusOr<Recovered> recovered =
       Recover(planner, newest,
@@ -223,7 +223,7 @@ absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const ar
   if (!request.voters && is_own && HasPointInTime(wanted))
     AddLaterMembers(from, wanted.timeline, scratch, request, *ancestry);
   const absl::StatusOr<MemberState> state = RecoverForMember(planner, *awaiting, request.given_raise, [&] {
-    const QuietReplay quiet(request.member);
+    const QuietReplay quiet(request.member, base::LogLevel::kWarn);
     base::ThreadExecutor apply("apply"), background("background");
     return Recover(planner, wanted,
                    {.compare = !request.skip_hash_check, .max_learners = request.member.max_learners},
