@@ -220,7 +220,9 @@ Manual::Group TenantPages() {
           {"tenant remove", "kvctl tenant remove tenant-a",
            "The command shows what it deletes, and asks. It refuses if the user, the role or the keys may "
            "also\n"
-           "be somebody else's. You can run it again after an interruption."},
+           "be somebody else's. You can run it again after an interruption. The user stays without a role, "
+           "so\n"
+           "that `tenant add` gives no new tenant a name for which certificates exist."},
       }};
 }
 

@@ -91,7 +91,8 @@ def move(args, old, scratch):
             done = old.attempt(copy.replace("--prefix /tenant-b/", f"--prefix {typo}"))
             assert done.returncode == code and error in done.stderr, done
         old.shows("$ kvctl tenant remove", "tenant-b", answer="yes")
-        assert "tenant-b" not in old.run("kvctl limit list; kvctl user list; kvctl role list; kvctl get / --prefix --keys-only")
+        assert "tenant-b" not in old.run("kvctl limit list; kvctl role list; kvctl get / --prefix --keys-only")
+        assert "of a removed tenant" in old.attempt(old.script("$ kvctl tenant add", "tenant-b")).stderr
     testing.step("a tenant moves")
 
 

@@ -128,15 +128,15 @@ def removing(ctl):
             "limit set --for-user=a --writes-per-second=5")
     for answer in ("", "no\n"):
         ctl.refuses("tenant remove a", "Scripts use --yes", stdin=answer)
-    ctl.refuses("tenant remove a --dry-run", "1 key with the prefix /a/\n  the user a\n  the role a\n", 0)
+    ctl.refuses("tenant remove a --dry-run", "1 key with the prefix /a/\n  the role a\n", 0)
     way_back = ctl("tenant remove a", stdin="yes\n").stdout.split("run: kvctl ")[1]
     assert "--endpoints " in way_back, way_back
     assert ctl.keys() == ["/a", "/a0", "/ab/key", "/registry/pods/web"]
     limits = {limit.get("prefix") or limit["user"] for limit in json.loads(ctl("limit list -w json").stdout)["limits"]}
     assert "/ab/" in limits and not limits & {"/a/", "/a/events/", "a"}, limits
-    assert "a" not in ctl("user list").stdout.split() + ctl("role list").stdout.split()
+    assert "a" not in ctl("role list").stdout.split() and ctl("user get a").stdout.split() == ["User:", "a", "Roles:"]
     ctl.refuses("tenant remove a --yes", "there is no tenant")
-    ctl.all("tenant add a", way_back + " --yes")
+    ctl.all("tenant add a --adopt", way_back + " --yes")
     assert "/a/key" in ctl.keys()
 
     by_hand = ["user delete NAME", "del /NAME/ --prefix", "limit remove /NAME/"]
@@ -144,7 +144,8 @@ def removing(ctl):
         name = f"part{steps + 1}"
         ctl.all("put /NAME/key 1", *by_hand[:steps], name=name)
         ctl(f"tenant remove {name} --yes")
-        assert name not in ctl("get / --prefix --keys-only").stdout + ctl("user list").stdout + ctl("role list").stdout
+        assert name not in ctl("get / --prefix --keys-only").stdout + ctl("role list").stdout
+        ctl.refuses(f"tenant add {name}", "its certificates would reach the keys")
     ctl("user revoke-role bob bob")
     ctl("tenant remove bob --yes", says="The user bob stays")
     ctl("user get bob")
@@ -155,7 +156,7 @@ def own_certificates(args, program, pki):
     authority = Authority(pki)
     for name in ("member", "client"):
         authority.issue(name)
-    with TlsCluster([args.implementation], both_sides(authority), authority) as cluster:
+    with TlsCluster([args.implementation], [*both_sides(authority), "--bcrypt-cost=4"], authority) as cluster:
         url = cluster.members[0].client_url
 
         def operator(name):
@@ -174,7 +175,14 @@ def own_certificates(args, program, pki):
             own(line, code=1, says="the role root")
         root("tenant remove a --yes", says=f"--exact --endpoints {url} --cacert {authority.ca} --cert ")
         own("put /a/key 1", code=1)
-    testing.step("a tenant with the operator's own certificate reaches only its keys")
+        root.refuses("tenant add a", "its certificates would reach the keys")
+        own("get /a/key", code=1, says="permission denied")
+        root("tenant add a --adopt")
+        own("put /a/key 1")
+
+        root.all("user add b:word", "tenant add b --adopt", "get /b/key --user=b:word", "tenant remove b --yes")
+        root("get /b/key --user=b:word", code=2, says="authentication failed")
+    testing.step("a tenant's certificate reaches only its keys, and none of a later tenant")
 
 
 def main():

@@ -83,7 +83,11 @@ class TenantAddCommand final : public Command {
     if (adopt_) return Success();
     // The role's permission shows whose keys these are, but not whose user.
     std::vector<std::string> existing;
-    if (parts.has_user && !parts.user_has_role) existing.push_back(base::StrCat("a user ", name_, " exists"));
+    if (parts.has_user && !parts.user_has_role) {
+      existing.push_back(base::StrCat(
+          "a user ", name_,
+          " exists, for example of a removed tenant, and its certificates would reach the keys"));
+    }
     if (!parts.has_permission) {
       existing.insert(existing.end(), parts.inner_writers.begin(), parts.inner_writers.end());
       int64_t keys = 0;
@@ -140,11 +144,7 @@ class TenantAddCommand final : public Command {
 
   Status MakeUser(Client& client, const Parts& parts) const {
     if (parts.user_has_role) return Status();
-    etcdserverpb::AuthUserAddRequest add;
-    add.set_name(name_);
-    add.mutable_options()->set_no_password(true);
-    Status added = ChangeOnce<etcdserverpb::AuthUserAddResponse>(client, add, Error::kUserAlreadyExists);
-    if (!added.ok()) return added;
+    if (Status added = AddUser(client, name_); !added.ok()) return added;
     etcdserverpb::AuthUserGrantRoleRequest grant;
     grant.set_user(name_);
     grant.set_role(name_);

@@ -1,4 +1,4 @@
-// tenant remove: deletes a tenant's user, keys, limits and role, after it has shown them.
+// tenant remove: deletes a tenant's keys, limits and role, after it has shown them. Its user stays without any right.
 #include <memory>
 #include <string>
 #include <vector>
@@ -93,13 +93,13 @@ class TenantRemoveCommand final : public Command {
   void Show(const Removal& removal, std::ostream& out) const {
     out << "This deletes:\n  " << keys_ << (keys_ == 1 ? " key" : " keys") << " with the prefix "
         << PrefixOf(name_) << "\n";
-    if (removal.user) out << "  the user " << name_ << "\n";
     out << "  the role " << name_ << "\n";
     for (const WriteLimit& limit : removal.limits)
       out << "  the limit for " << (limit.user.empty() ? Printable(limit.prefix) : "the user " + name_)
           << "\n";
-    if (parts_.has_user && !removal.user)
-      out << "The user " << name_ << " stays, because it does not have the tenant's role.\n";
+    out << "The user " << name_
+        << (parts_.has_user && !removal.user ? " stays, because it does not have the tenant's role.\n"
+                                             : " keeps the name reserved, without a role or a password.\n");
     for (const std::string& other : parts_.other_access) out << "Others reach these keys: " << other << ".\n";
     if (!auth_enabled_)
       out << "Authentication is off, so an API server that still runs will write new keys.\n";
@@ -122,8 +122,8 @@ class TenantRemoveCommand final : public Command {
                 "nothing was deleted, because the tenant has changed meanwhile. Run the command again");
   }
 
-  // The user goes before the keys, so that it writes no new ones. Its limit goes before it, because only the user shows
-  // whose limit that is.
+  // The user loses its role before the keys go, so that it writes no new ones. Its limit goes before that, because only the
+  // role shows whose limit that is.
   Status Delete(Client& client, const Removal& removal) {
     if (Status deleted = DeleteLimits(client, removal, /*of_user=*/true); !deleted.ok()) return deleted;
     if (removal.user) {
@@ -132,6 +132,7 @@ class TenantRemoveCommand final : public Command {
       Status deleted = ChangeOnce<etcdserverpb::AuthUserDeleteResponse>(client, user, Error::kUserNotFound);
       if (!deleted.ok()) return deleted;
     }
+    if (Status added = AddUser(client, name_); !added.ok()) return added;
     if (Status deleted = DeleteKeys(client); !deleted.ok()) return deleted;
     if (Status deleted = DeleteLimits(client, removal, /*of_user=*/false); !deleted.ok()) return deleted;
     etcdserverpb::AuthRoleDeleteRequest role;
@@ -162,10 +163,9 @@ class TenantRemoveCommand final : public Command {
   }
 
   void ShowOutcome(const GlobalOptions& options, std::ostream& out) const {
-    out << "The tenant " << name_
-        << " is removed. Its certificates stay valid, so give its name to no other tenant.\n";
+    out << "The tenant " << name_ << " is removed.\n";
     if (revision_ == 0) return;
-    out << "To get its keys back, add it again, and run: "
+    out << "To get its keys back, add it again with --adopt, and run: "
         << undo::WayBack(*flags_, options, PrefixOf(name_), revision_) << "\n";
   }
 

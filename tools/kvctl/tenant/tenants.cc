@@ -162,6 +162,13 @@ std::vector<std::string> TenantNames(const Accounts& accounts) {
   return names;
 }
 
+Status AddUser(Client& client, const std::string& name) {
+  etcdserverpb::AuthUserAddRequest add;
+  add.set_name(name);
+  add.mutable_options()->set_no_password(true);
+  return ChangeOnce<etcdserverpb::AuthUserAddResponse>(client, add, Error::kUserAlreadyExists);
+}
+
 Status CountKeys(Client& client, const std::string& name, int64_t* keys) {
   etcdserverpb::RangeRequest request;
   request.set_key(PrefixOf(name));

@@ -4,6 +4,9 @@
 // The role's permission is the proof that the keys are the tenant's. So `tenant add` makes it first, and `tenant remove`
 // deletes it last, and each of them can be repeated after an interruption.
 //
+// Certificates outlive their tenant. So `tenant remove` leaves a user NAME without a role, and `tenant add` takes no such user
+// unless it is told to. The user is made anew, which ends its password and its logins.
+//
 // Thread-safety: values, and functions of their arguments; those with a client block.
 #pragma once
 
@@ -48,6 +51,8 @@ Parts FindParts(const Accounts& accounts, const std::string& name);
 // In ascending order.
 std::vector<std::string> TenantNames(const Accounts& accounts);
 
+// Without a password. A user that exists stays as it is.
+Status AddUser(Client& client, const std::string& name);
 Status CountKeys(Client& client, const std::string& name, int64_t* keys);
 
 // A change of users or roles. The error `done` says that it has been made before.
