@@ -28,6 +28,8 @@ std::string WayBack(const FlagSet& flags, const GlobalOptions& options, const st
   add("cacert", options.cacert);
   add("cert", options.cert);
   add("key", options.key);
+  // kvctl then asks for the password. Text after a colon is left out even beside --password, because it may be a password.
+  add("user", options.user.substr(0, options.user.find(':')));
   add_bool("insecure-discovery", options.insecure_discovery);
   add_bool("insecure-transport", options.insecure_transport);
   add_bool("insecure-skip-tls-verify", options.insecure_skip_tls_verify);
