@@ -2,6 +2,7 @@ kvd_part(common kubernetes
   SOURCES
     cbor_object.cc
     json_object.cc
+    lease_keys.cc
     object.cc
     protobuf_object.cc
     tree.cc

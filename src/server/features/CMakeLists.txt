@@ -4,6 +4,7 @@ kvd_part(server features
     archive_writer/backup_writer.cc
     joining/initial_member_notices.cc
     joining/join_requests.cc
+    limits/branch_path.cc
     limits/limit_account.cc
     limits/limit_keys.cc
     limits/limit_table.cc

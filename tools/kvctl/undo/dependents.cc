@@ -23,7 +23,7 @@ absl::Status AddDependentsBelow(const std::string& root, std::vector<std::string
     if (!value.ok()) return value.status();
     const Node object = k8s::DecodeObject(*value, k8s::Extent::kHead).value_or(Node());
     const Place place = live.PlaceOf(key);
-    if (IsGenerated(place, object)) continue;
+    if (IsGenerated(key, place, object)) continue;
     if (place.is_custom()) dependents[place.Definition()].push_back(key);
     for (const Node& reference : object["metadata"]["ownerReferences"].children) {
       for (const std::string& owner : live.OwnerKeys(place, reference)) {

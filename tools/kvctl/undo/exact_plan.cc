@@ -9,7 +9,9 @@
 #include "absl/time/clock.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
+#include "common/kubernetes/lease_keys.h"
 #include "output/tree.h"
+#include "undo/object_rules.h"
 #include "undo/plan_writer.h"
 
 namespace kvd::ctl::undo {
@@ -54,11 +56,12 @@ absl::Status CheckExactPrefix(const std::string& prefix) {
 
 bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std::vector<Item>& state,
                  const Change& now) {
-  if (now.key.find("leases/") == std::string_view::npos || !live.IsObject(now.key, now.value)) return false;
+  if (!k8s::IsLeaseKey(now.key) || !live.IsObject(now.key, now.value)) return false;
   const Place place = live.PlaceOf(now.key);
+  const k8s::LeaseKey kind = k8s::LeaseKeyOf(now.key, place.root);
   // A mirror copies this key without its lease, and nobody would ever delete that copy.
-  if (place.resource == "masterleases") return now.lease != 0;
-  if (place.resource != "leases") return false;
+  if (kind == k8s::LeaseKey::kAddressOfApiServer) return now.lease != 0;
+  if (kind == k8s::LeaseKey::kNone) return false;
   const std::string own_namespace = NamespaceKeyOf(place);
   return !selection.Contains(own_namespace) ||
          std::ranges::binary_search(state, own_namespace, {}, &Item::key);
@@ -117,9 +120,11 @@ absl::StatusOr<Disturbed> FindDisturbed(const LiveCluster& cluster, const Select
   }
   Disturbed disturbed;
   const auto note = [&](std::string_view key, bool is_object) {
-    const std::string resource = is_object ? live.PlaceOf(key).resource : "";
-    if (resource != "leases" && resource != "masterleases" && resource != "events")
-      (is_object ? disturbed.objects : disturbed.others).emplace_back(key);
+    if (!is_object) {
+      disturbed.others.emplace_back(key);
+    } else if (!IsRewrittenAllTheTime(key, live.PlaceOf(key))) {
+      disturbed.objects.emplace_back(key);
+    }
   };
   const auto should_be_there = [](const Item& item) {
     return item.writes() || item.action == Action::kEqual;

@@ -129,8 +129,9 @@ class KubernetesPlanner {
     if (item.action == Action::kEqual || item.action == Action::kDiffers) return absl::OkStatus();
     const bool was_being_deleted = metadata["deletionTimestamp"].type == Node::Type::kText;
     if (options_.exact) {
-      item.is_short_lived = was_being_deleted || IsGenerated(place, object);
-    } else if (!options_.include_generated && (IsGenerated(place, object) || IsKeptEndpoints(place))) {
+      item.is_short_lived = was_being_deleted || IsGenerated(item.key, place, object);
+    } else if (!options_.include_generated &&
+               (IsGenerated(item.key, place, object) || IsKeptEndpoints(place))) {
       item.action = Action::kGenerated;
       item.note.clear();
     } else if (item.writes() && was_being_deleted) {

@@ -4,6 +4,7 @@
 
 #include "base/strings.h"
 #include "common/kubernetes/encodings.h"
+#include "common/kubernetes/lease_keys.h"
 
 namespace kvd::ctl::undo {
 namespace {
@@ -26,14 +27,17 @@ bool LacksVersion(const Node& definition, const std::string& api) {
 
 }  // namespace
 
+bool IsRewrittenAllTheTime(std::string_view key, const Place& place) {
+  return place.resource == "events" || k8s::IsLeaseKey(key, place.root);
+}
+
 // Pods of other controllers are brought back, because nothing says that these would make them again.
-bool IsGenerated(const Place& place, const Node& object) {
+bool IsGenerated(std::string_view key, const Place& place, const Node& object) {
   static const std::set<std::string_view> kMakePods = {
       "apps/v1 DaemonSet", "apps/v1 ReplicaSet",      "apps/v1 StatefulSet", "batch/v1 Job",
       "v1 Node",           "v1 ReplicationController"};
   const std::string type = base::StrCat(object["apiVersion"].text, " ", object["kind"].text);
-  if (place.resource == "events" || place.resource == "leases" || place.resource == "masterleases")
-    return true;
+  if (IsRewrittenAllTheTime(key, place)) return true;
   if (type == "discovery.k8s.io/v1 EndpointSlice") {
     return object["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"].text.ends_with(
         "-controller.k8s.io");

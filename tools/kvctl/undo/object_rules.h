@@ -8,9 +8,12 @@
 
 namespace kvd::ctl::undo {
 
+// Whether the key is an event or a Lease. A running control plane never stops writing these.
+bool IsRewrittenAllTheTime(std::string_view key, const Place& place);
+
 // In these functions, `object` is empty if the value cannot be decoded.
 // Whether Kubernetes makes the object again by itself.
-bool IsGenerated(const Place& place, const Node& object);
+bool IsGenerated(std::string_view key, const Place& place, const Node& object);
 
 // Leaves the item out, or gives it a note. `after_plan` returns the object that a key will have, if any.
 void CheckObject(const Place& place, std::string_view value, const Node& object, LiveObjects& live,

@@ -17,6 +17,13 @@ base::Nanos LatestTurn(base::Nanos deadline, base::Nanos now) {
   return deadline - std::min(kTimeToCommit, (deadline - now) / 10);
 }
 
+// A write may wait for both rates of a limit, but has its cost under only one of them, and counts only there.
+void CountWaiting(const RateClaim& claim, int writes) {
+  for (const RateClaim::Part& part : claim.parts) {
+    if (part.cost.puts > 0) part.rate->AddWaiting(writes);
+  }
+}
+
 }  // namespace
 
 WaitingWrites::Key WaitingWrites::KeyOf(const RateClaim& claim) {
@@ -57,10 +64,8 @@ void WaitingWrites::Add(RateClaim claim, size_t memory, base::Nanos deadline, Re
       ended.push_back(
           {std::move(callback), stops_ ? End::kTurn : End::kTooLate, std::move(estimate.slowest)});
     } else {
-      for (size_t i = 0; i < claim.parts.size(); ++i) {
-        queue.unpromised[i].cost += claim.parts[i].cost;
-        claim.parts[i].rate->AddWaiting(1);
-      }
+      for (size_t i = 0; i < claim.parts.size(); ++i) queue.unpromised[i].cost += claim.parts[i].cost;
+      CountWaiting(claim, 1);
       queue.writes.push_back({std::move(claim), memory, latest, requester, std::move(callback)});
       queue.memory += memory;
       memory_ += memory;
@@ -103,10 +108,9 @@ void WaitingWrites::Remove(Queue& queue, std::list<Write>::iterator write, End e
   if (write == queue.writes.begin()) CancelTurn(queue);
   std::shared_ptr<WriteRate> slowest = WaitOf(queue.unpromised, /*is_ahead=*/true).slowest;
   Write removed = Take(queue, write);
-  for (size_t i = 0; i < removed.claim.parts.size(); ++i) {
+  for (size_t i = 0; i < removed.claim.parts.size(); ++i)
     queue.unpromised[i].cost += -removed.claim.parts[i].cost;
-    queue.unpromised[i].rate->AddWaiting(-1);
-  }
+  CountWaiting(removed.claim, -1);
   ended.push_back({std::move(removed.callback), end, std::move(slowest)});
 }
 
@@ -145,10 +149,8 @@ void WaitingWrites::OnTurn(const Key& key, uint64_t turn) {
   std::vector<Ended> ended;
   {
     const base::MutexLock lock(mutex_);
-    for (const RateClaim::Part& part : write->claim.parts) {
-      part.rate->Promise(-part.cost);
-      part.rate->AddWaiting(-1);
-    }
+    for (const RateClaim::Part& part : write->claim.parts) part.rate->Promise(-part.cost);
+    CountWaiting(write->claim, -1);
     const auto place = queues_.find(key);
     place->second.is_proposing = false;
     Settle(place, ended);

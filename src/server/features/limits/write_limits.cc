@@ -9,9 +9,11 @@
 
 #include "absl/container/inlined_vector.h"
 #include "base/key_interval.h"
+#include "common/kubernetes/lease_keys.h"
 #include "common/kubernetes/object.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/usage.pb.h"
+#include "server/features/limits/branch_path.h"
 #include "storage/records.h"
 #include "storage/store.h"
 
@@ -36,13 +38,13 @@ Value& ValueFor(LimitAccount* account, ByAccount<Value>& values) {
   return known != values.end() ? known->second : values.emplace_back(account, Value()).second;
 }
 
-// ROOT masterleases/ADDRESS, which an API server creates at each start. Without it the Service `kubernetes` has no endpoint,
-// and the controllers that remove finalizers cannot work.
-bool IsAddressOfApiServer(std::string_view key) {
-  const size_t slash = key.rfind('/');
-  return slash != std::string_view::npos && key.substr(0, slash).ends_with("/masterleases") &&
-         key.find_first_not_of("0123456789abcdef.:", slash + 1) == std::string_view::npos;
-}
+// The keys and values that one branch of a request puts under a rate of bytes.
+struct BranchBytes {
+  BranchPath branch;
+  LimitAccount* account;
+  int64_t bytes;
+};
+using BytesByBranch = absl::InlinedVector<BranchBytes, 1>;
 
 // Finds out what one request writes to the keys of each limit.
 class RequestMeasure {
@@ -52,37 +54,45 @@ class RequestMeasure {
       : limits_(limits), store_(store), caller_(caller), lookups_(lookups) {}
 
   ByAccount<PutSizes> Of(const RequestView& request) {
-    if (request.txn() != nullptr) return OfTxn(*request.txn());
+    if (request.txn() != nullptr) return OfTxn(*request.txn(), {}, 0);
     ByAccount<PutSizes> sizes;
-    AddPut(*request.put(), sizes);
+    AddPut(*request.put(), {}, sizes);
     return sizes;
   }
+  // After Of.
+  BytesByBranch TakeBytesByBranch() { return std::move(by_branch_); }
 
  private:
   // The larger branch counts, because the branch that will run is not known yet.
-  ByAccount<PutSizes> OfTxn(const storage::TxnArgs& txn) {
-    ByAccount<PutSizes> sizes = OfBranch(txn.success);
-    for (const auto& [account, other] : OfBranch(txn.failure)) {
+  ByAccount<PutSizes> OfTxn(const storage::TxnArgs& txn, const BranchPath& outer, size_t place) {
+    ByAccount<PutSizes> sizes = OfBranch(txn.success, PathOfBranch(outer, place, true));
+    for (const auto& [account, other] : OfBranch(txn.failure, PathOfBranch(outer, place, false))) {
       PutSizes& larger = ValueFor(account, sizes);
       larger = {std::max(larger.puts, other.puts), std::max(larger.bytes, other.bytes),
                 std::max(larger.growth, other.growth)};
     }
     return sizes;
   }
-  ByAccount<PutSizes> OfBranch(const storage::TxnOps& operations) {
+  ByAccount<PutSizes> OfBranch(const storage::TxnOps& operations, const BranchPath& branch) {
     ByAccount<PutSizes> sizes;
-    for (const storage::TxnOp& operation : operations) {
-      if (operation.put() != nullptr) AddPut(*operation.put(), sizes);
+    for (size_t place = 0; place < operations.size(); ++place) {
+      const storage::TxnOp& operation = operations[place];
+      if (operation.put() != nullptr) AddPut(*operation.put(), branch, sizes);
       if (operation.txn() == nullptr) continue;
-      for (const auto& [account, nested] : OfTxn(*operation.txn())) ValueFor(account, sizes) += nested;
+      for (const auto& [account, nested] : OfTxn(*operation.txn(), branch, place))
+        ValueFor(account, sizes) += nested;
     }
     return sizes;
   }
-  void AddPut(const storage::PutArgs& put, ByAccount<PutSizes>& sizes) {
+  void AddPut(const storage::PutArgs& put, const BranchPath& branch, ByAccount<PutSizes>& sizes) {
     std::optional<PutSizes> own;
     limits_.VisitCovering(caller_.user, put.key, [&](LimitAccount& account) {
       if (!own) own = SizesOf(put);
       ValueFor(&account, sizes) += *own;
+      if (account.limit().bytes_per_second == 0) return;
+      if (by_branch_.empty() || by_branch_.back().account != &account || by_branch_.back().branch != branch)
+        by_branch_.push_back({branch, &account, 0});
+      by_branch_.back().bytes += std::ssize(put.key) + std::ssize(put.value) + kRecordBytes;
     });
   }
   PutSizes SizesOf(const storage::PutArgs& put) {
@@ -94,8 +104,8 @@ class RequestMeasure {
   }
   // `bytes` and `before` are the sizes of the new and the old record.
   int64_t GrowthOf(const storage::PutArgs& put, int64_t bytes, int64_t before) const {
-    if ((before > 0 || IsAddressOfApiServer(put.key)) && bytes - before <= PutSizes::kSlightGrowth &&
-        k8s::MayBeObject(put.value))
+    if ((before > 0 || k8s::LeaseKeyOf(put.key) == k8s::LeaseKey::kAddressOfApiServer) &&
+        bytes - before <= PutSizes::kSlightGrowth && k8s::MayBeObject(put.value))
       return 0;
     // kRecordBytes is an estimate, so only the values show whether a record of about the same size grows.
     std::string record;
@@ -111,6 +121,7 @@ class RequestMeasure {
   const storage::Store& store_;
   const Caller& caller_;
   int lookups_;
+  BytesByBranch by_branch_;
 };
 
 // Null unless the request has the form in which Kubernetes changes one object.
@@ -128,15 +139,11 @@ bool MarksDeletion(const RequestView& request) {
   return put != nullptr && k8s::IsBeingDeleted(put->value, kMostLines);
 }
 
-bool IsKeyOfLeaseObject(std::string_view key) {
-  return key.find("/leases/") != std::string_view::npos || IsAddressOfApiServer(key);
-}
-
 // A controller exits, and a node loses its pods, if its Lease object is not renewed within seconds.
 bool IsRenewal(const RequestView& request) {
   const storage::PutArgs* const put = OnlyPutOf(request);
   return put != nullptr && !put->ignore_value && put->key.size() + put->value.size() <= kLargestRenewal &&
-         IsKeyOfLeaseObject(put->key);
+         k8s::IsLeaseKey(put->key);
 }
 
 // The same for an applied put. It must hold for each request that passed as a renewal, or that request would be free.
@@ -144,18 +151,29 @@ bool IsRenewal(absl::Span<const storage::Event> events, size_t place) {
   const storage::Event& put = events[place];
   const bool is_alone = (place == 0 || events[place - 1].revision.main != put.revision.main) &&
                         (place + 1 == events.size() || events[place + 1].revision.main != put.revision.main);
-  return is_alone && put.kv.size() <= kLargestRenewal + kMostRecordBytes && IsKeyOfLeaseObject(put.key);
+  return is_alone && put.kv.size() <= kLargestRenewal + kMostRecordBytes && k8s::IsLeaseKey(put.key);
 }
 
-// Of a transaction that has an OnlyPutOf. A late body has the ranges of its failure branch.
-bool HasFailedComparison(const ApplyOutcome& outcome) {
-  constexpr std::string_view kSucceeded = "\x10\x01";  // the first field after the header
-  return outcome.error == Error::kOk && !outcome.body.starts_with(kSucceeded);
+// No event shows the puts that have not run, but they are in the log, and so in the archive. A response that is too long to be
+// held in memory has not been read yet, so all its puts count here.
+void CountPutsWithoutEffect(const BytesByBranch& puts, const ApplyOutcome& outcome, bool is_renewal,
+                            const base::Clock& clock) {
+  const bool is_in_log = outcome.revision > 0;
+  const bool has_response = outcome.error == Error::kOk && outcome.late_body == nullptr;
+  if (puts.empty() || !is_in_log || (has_response && puts.front().branch.empty())) return;
+  const std::vector<BranchPath> ran =
+      has_response ? BranchesThatRan(outcome.body) : std::vector<BranchPath>();
+  ByAccount<WriteCost> costs;
+  for (const BranchBytes& some : puts) {
+    if (!std::ranges::binary_search(ran, some.branch)) ValueFor(some.account, costs).bytes += some.bytes;
+  }
+  for (const auto& [account, cost] : costs)
+    account->rates().ToWaitFor(is_renewal)->Count(cost, cost, clock.Monotonic());
 }
 
 bool HasPutOfLeaseObject(const storage::TxnOps& operations) {
   return std::ranges::any_of(operations, [](const storage::TxnOp& operation) {
-    if (operation.put() != nullptr) return IsKeyOfLeaseObject(operation.put()->key);
+    if (operation.put() != nullptr) return k8s::IsLeaseKey(operation.put()->key);
     const storage::TxnArgs* const txn = operation.txn();
     return txn != nullptr && (HasPutOfLeaseObject(txn->success) || HasPutOfLeaseObject(txn->failure));
   });
@@ -163,7 +181,7 @@ bool HasPutOfLeaseObject(const storage::TxnOps& operations) {
 
 // Only its effect shows which rate such a request pays into, so it waits for the debt of both.
 bool MayCountAsRenewal(const RequestView& request) {
-  if (request.put() != nullptr) return IsKeyOfLeaseObject(request.put()->key);
+  if (request.put() != nullptr) return k8s::IsLeaseKey(request.put()->key);
   return HasPutOfLeaseObject(request.txn()->success) || HasPutOfLeaseObject(request.txn()->failure);
 }
 
@@ -307,7 +325,8 @@ WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const Requ
   constexpr int kMostLookups = 1000;
   if (!has_limits_.load(std::memory_order_relaxed)) return {};
   std::shared_ptr<const LimitTable> limits = Current();
-  ByAccount<PutSizes> counted = RequestMeasure(*limits, store_, caller, 0).Of(request);
+  RequestMeasure measure(*limits, store_, caller, 0);
+  ByAccount<PutSizes> counted = measure.Of(request);
   if (counted.empty()) return {};
   // Most requests are decided without the store.
   FreeSpace free{capacity_ - size_, promised_};
@@ -333,17 +352,9 @@ WriteLimits::Admission WriteLimits::AdmitWrites(const Caller& caller, const Requ
   for (const auto& [account, sizes] : counted) account->Begin(sizes, is_renewal);
   // The table keeps the accounts alive.
   *done = [&clock = clock_, limits = std::move(limits), counted = std::move(counted), is_renewal,
-           may_conflict = request.txn() != nullptr && OnlyPutOf(request) != nullptr,
-           done = std::move(*done)](ApplyOutcome&& outcome) mutable {
-    const bool has_conflict = may_conflict && HasFailedComparison(outcome);
-    for (const auto& [account, sizes] : counted) {
-      // No event shows these bytes, but they are in the log, and so in the archive.
-      if (const LimitRates& rates = account->rates(); has_conflict && rates.all != nullptr) {
-        const WriteCost cost{0, sizes.bytes};
-        rates.ToWaitFor(is_renewal)->Count(cost, cost, clock.Monotonic());
-      }
-      account->End(sizes, is_renewal);
-    }
+           by_branch = measure.TakeBytesByBranch(), done = std::move(*done)](ApplyOutcome&& outcome) mutable {
+    CountPutsWithoutEffect(by_branch, outcome, is_renewal, clock);
+    for (const auto& [account, sizes] : counted) account->End(sizes, is_renewal);
     done(std::move(outcome));
   };
   return {};

@@ -103,6 +103,69 @@ TEST_F(WaitingWritesTest, UpdatesWithAndWithoutAConflict_CountTheirBytesOnce) {
   }
 }
 
+TEST_F(WaitingWritesTest, PutsOfAnyBranch_CountTheirBytesOnce) {
+  Limit("/a/", R"({"bytes_per_second":10000})");
+  const auto add_put = [](pb::RequestOp* operation, const std::string& key) {
+    ASSERT_TRUE(operation->mutable_request_put()->ParseFromString(RequestOf(key, 1250)));
+  };
+  const auto fill = [&](pb::TxnRequest& txn, const std::string& prefix, bool succeeds) {
+    txn.add_compare()->set_key("/a/absent");
+    txn.mutable_compare(0)->set_version(succeeds ? 0 : 1);
+    add_put(txn.add_success(), prefix + "1");
+    add_put(txn.add_success(), prefix + "2");
+  };
+  for (const bool outer_succeeds : {true, false}) {
+    for (const bool inner_succeeds : {true, false}) {
+      pb::TxnRequest txn;
+      fill(txn, "/a/outer", outer_succeeds);
+      fill(*txn.add_success()->mutable_request_txn(), "/a/inner", inner_succeeds);
+      Pause(seconds(5));
+      const base::Nanos begun = Now();
+      for (int i = 0; i < 13; ++i)
+        EXPECT_EQ(Call<pb::TxnResponse>("KV/Txn", txn).succeeded(), outer_succeeds);
+      EXPECT_NEAR(std::chrono::duration<double>(Now() - begun).count(), 5, 0.6)
+          << outer_succeeds << inner_succeeds;
+    }
+  }
+}
+
+TEST_F(WaitingWritesTest, PutsThatFail_CountTheirBytesOnlyIfTheyAreInTheLog) {
+  Limit("/a/", R"({"bytes_per_second":10000})");
+  const PendingCall too_large = StartPut("/a/1", 1600 << 10);
+  Finish({too_large});
+  EXPECT_THAT(too_large->error(), HasSubstr("too large"));
+  pb::PutRequest put;
+  ASSERT_TRUE(put.ParseFromString(RequestOf("/a/1", 5000)));
+  put.set_lease(404);
+  const base::Nanos begun = Now();
+  for (int i = 0; i < 13; ++i) {
+    const PendingCall call = support::FakeUnaryCall::New(PathOf("KV/Put"), put.SerializeAsString(), *io_);
+    call->Start(methods_);
+    Finish({call});
+    ASSERT_THAT(call->error(), HasSubstr("lease not found"));
+  }
+  EXPECT_NEAR(std::chrono::duration<double>(Now() - begun).count(), 5, 0.6);
+}
+
+TEST_F(WaitingWritesTest, WriteThatWaitsForBothRates_CountsOnceAmongTheWaiting) {
+  Limit("/a/", R"({"bytes_per_second":1000})");
+  Put("/a/debt", std::string(30'000, 'x'));
+  const std::vector<PendingCall> calls = StartPuts("/a/leases/shop/", 3, 20'000);
+  Pause(milliseconds(100));
+  EXPECT_EQ(Use().waiting(), 3u);
+  calls.back()->Cancel();
+  Pause(seconds(1));
+  EXPECT_EQ(Use().waiting(), 2u);
+  Drain("/a/", {calls[0], calls[1]});
+}
+
+TEST_F(WaitingWritesTest, NamespaceWithTheNameLeases_HoldsUpNoRenewal) {
+  Limit("/a/", R"({"writes_per_second":2})");
+  const std::vector<PendingCall> calls = StartPuts("/a/configmaps/leases/", 40);
+  EXPECT_LT(Finish({StartPut("/a/leases/kube-system/kube-scheduler")}), 0.3);
+  Drain("/a/", calls);
+}
+
 TEST_F(WaitingWritesTest, TurnAfterTheDeadline_IsRefusedAtOnce) {
   Limit("/a/", R"({"writes_per_second":10})");
   std::vector<PendingCall> calls = StartPuts("/a/", 30);
