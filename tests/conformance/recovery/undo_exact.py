@@ -1,4 +1,5 @@
 """`kvctl undo --exact` makes a prefix equal to an earlier state, and changes nothing else."""
+import collections
 import json
 import os
 import subprocess
@@ -119,6 +120,23 @@ def interruption(scene, program):
     testing.step("the undo of a full prefix is killed, and its repetition finishes it")
 
 
+def transactions(scene, most_keys):
+    keys = scene.keys
+    for first in range(0, 1000, 50):
+        revision = keys.put_all({f"/t/{n}": "old" for n in range(first, first + 50)})
+    wanted = keys.values("/t/")
+    for rate, most in most_keys.items():
+        scene.run("limit", "set", "/t/", "--max-bytes=1GiB", f"--writes-per-second={rate}")
+        keys.delete_prefix("/t/")
+        for first in range(0, 200, 50):
+            keys.put_all({f"/t/later-{n}": "new" for n in range(first, first + 50)})
+        scene.run("undo", *exactly("/t/", revision), "--yes")
+        assert keys.values("/t/") == wanted
+        sizes = collections.Counter(record["mod_revision"] for record in keys.records("/t/").values())
+        assert max(sizes.values()) == most, sizes
+    testing.step("transactions are large, unless a rate or --max-txn-ops is in the way")
+
+
 def short_timeout(scene):
     keys = scene.keys
     for first in (0, 100):
@@ -152,7 +170,7 @@ def control_plane(scene):
         "/k/pods/shop/ending": protobuf_object("Pod", "shop", "ending", deleting=True),
         "/k/replicasets/shop/web": protobuf_object("ReplicaSet", "shop", "web", api="apps/v1"),
         "/k/secrets/shop/db": protobuf_object("Secret", "shop", "db", field(2, {"password": "old"})),
-        "/k/deployments/shop/api": deployment(1)})
+        "/k/example.com/leases/shop/car": json_object("Lease", "shop", "car"), "/k/deployments/shop/api": deployment(1)})
     wanted = keys.values("/k/")
     for prefix in ("/k/pods/", "/k/replicasets/", "/k/services/"):
         keys.delete_prefix(prefix)
@@ -161,7 +179,7 @@ def control_plane(scene):
         **lease("kube-system", "now"), **space("later"), **lease("later", "now"), **service("same-address"),
         "/k/persistentvolumes/disk": protobuf_object("PersistentVolume", "", "disk"),
         "/k/secrets/shop/db": protobuf_object("Secret", "shop", "db", field(2, {"password": "new"}), uid="another"),
-        "/k/deployments/shop/api": deployment(9)})
+        "/k/example.com/leases/shop/car": json_object("Lease", "shop", "car", spec={}), "/k/deployments/shop/api": deployment(9)})
     keys.put("/k/masterleases/10.0.0.1", "running", keys.call("lease/grant", TTL=600)["ID"])
     order = list(scene.plan(*exactly("/k/", revision)))
     assert order[:2] == ["/k/persistentvolumes/disk", "/k/persistentvolumeclaims/shop/data"], order
@@ -179,8 +197,9 @@ def control_plane(scene):
 
 
 def other_cluster(args, backup):
-    with Cluster(args.implementation, 1, ["--bcrypt-cost=4"]) as cluster:
+    with Cluster(args.implementation, 1, ["--bcrypt-cost=4", "--max-txn-ops=50"]) as cluster:
         scene, words = Scene(cluster), ["--prefix=/a/", "--exact", f"--from={backup}"]
+        transactions(scene, {0: 50})
         scene.keys.put("/a/own", "1")
         scene.refuses("of another cluster", *words)
         for line in ("user add root:word", "user add ann:word", "role add r", "role grant-permission r read /a/ --prefix",
@@ -190,7 +209,12 @@ def other_cluster(args, backup):
         scene.run("undo", *words, "--other-cluster", "--yes", code=1, says="nothing was written")
         scene.run("get", "/a/", "--prefix", says="/a/own")
         scene.login = ["--user=root:word"]
-        scene.run("undo", *words, "--other-cluster", "--yes", says="created 3, overwritten 0, deleted 1")
+        said = scene.run("undo", *words, "--other-cluster", "--yes", says="created 3, overwritten 0, deleted 1").stdout
+        way_back = said.split("to take this back: kvctl ")[1].splitlines()[0]
+        assert "word" not in way_back, way_back
+        subprocess.run([testing.need_helper(args, "kvctl"), *way_back.split(), "--yes"], input="word\n", text=True,
+                       stdout=subprocess.DEVNULL, env=clean_environment(), timeout=60, check=True)
+        scene.run("get", "/a/", "--prefix", says="/a/own")
     testing.step("another cluster's backup needs its flag, and the user needs the whole prefix")
 
 
@@ -205,6 +229,7 @@ def main():
         leases(scene)
         writers(scene)
         interruption(scene, testing.need_helper(args, "kvctl"))
+        transactions(scene, {0: 960, 100_000: 127})
         short_timeout(scene)
         control_plane(scene)
         other_cluster(args, backup)

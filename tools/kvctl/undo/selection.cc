@@ -15,7 +15,7 @@ namespace {
 // A request can limit only the number of keys. So that number follows the size of the last page.
 constexpr int64_t kPageBytes = 4 << 20;
 constexpr int64_t kFirstPageKeys = 16;
-constexpr int64_t kMostPageKeys = 256;
+constexpr int64_t kMostPageKeys = 1000;
 
 absl::Status ReadPages(ReadRange read, const std::string& key, const std::string& range_end, int64_t revision,
                        absl::FunctionRef<void(const Change&)> visit) {
