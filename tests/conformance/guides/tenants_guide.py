@@ -93,6 +93,8 @@ def move(args, old, scratch):
         old.shows("$ kvctl tenant remove", "tenant-b", answer="yes")
         assert "tenant-b" not in old.run("kvctl limit list; kvctl role list; kvctl get / --prefix --keys-only")
         assert "of a removed tenant" in old.attempt(old.script("$ kvctl tenant add", "tenant-b")).stderr
+        old.run(old.page.take("kvctl user delete", fill={"tenant-a": "tenant-b"}))
+        assert "tenant-b" not in old.run("kvctl user list")
     testing.step("a tenant moves")
 
 
