@@ -122,7 +122,8 @@ def main() -> None:
                         if not waiters:
                             time.sleep(max(0, begun + puts / RATE - time.monotonic()))
                     cpu = session.cpu_seconds() - cpu - cpu_of_neighbour
-                    print(f"{name:8}{size:6} B {waiters:5} waiters {refused:5} refused {puts / (time.monotonic() - begun):5.0f}/s "
+                    rate = puts / (time.monotonic() - begun)
+                    print(f"{name:8}{size:6} B {waiters:5} waiters {refused:5} refused {rate:5.0f}/s "
                           f"{1e6 * cpu / puts:6.0f} µs of CPU a put  {latency(beside.result())}", flush=True)
                     del responses
 
