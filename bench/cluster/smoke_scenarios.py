@@ -299,6 +299,9 @@ def long(kvbench: str, implementation: Implementation) -> None:
     options = ["--kvbench", kvbench, "--seconds", "5", "--rate", "100", "--objects", "100", "--compact-every", "1", "--json"]
     found = json.loads(subprocess.check_output([sys.executable, once, str(implementation.binary), *options]))
     assert found["events"] >= 3 * found["operations"] > 0 and found["directory_peak_mib"] > 0, found
+    table = subprocess.check_output([sys.executable, once.with_name("sleeps.py"), str(implementation.binary),
+                                     "--kvbench", kvbench, "--seconds", "2", "--no-calls"], text=True)
+    assert any(line.startswith("sleeps") and float(line.split()[1]) > 1 for line in table.splitlines()), table
     try:
         distant = SCENARIOS["distance"].measure_part(kvbench, implementation, 0.2, (3, 40, 0))
         rounds = [{"kvd": distant, "etcd": distant}]
