@@ -16,6 +16,7 @@ endif()
 
 include(KvdCompiler)
 include(KvdHardening)
+include(KvdProfile)
 include(KvdDependencies)
 include(KvdHeaders)
 include(KvdModule)

@@ -107,6 +107,7 @@ class Scenario:
         [(versions, self.extent, self.machine, self.command)] = re.findall(
             r"^\*\*(.*?); (.*)\.\*\* Commit .*?; (.*), sync .*; `(.*)`$", section, re.MULTILINE)
         self.versions = {version.split()[0]: version for version in versions.split(", ")}
+        self.build = "`make dist`" if "--dist" in self.command.split() else "`make programs`"
         self.warnings = re.findall(r"^\*\*Runs that failed.*", section, re.MULTILINE)
         self._too_slow = re.findall(r"\w+ in \w+", "".join(re.findall(r"\*\*Did not sustain the rate:\*\* (.*?)\.", section)))
         table = next(part for part in section.split("\n\n") if part.startswith("| measure |"))
@@ -133,8 +134,10 @@ def readme_table(scenarios: dict[str, Scenario]) -> str:
         return "This version has not been measured yet."
     machines = "; ".join(dict.fromkeys(scenario.machine for scenario, _ in chosen))
     versions = chosen[0][0].versions
+    builds = " and partly as ".join(dict.fromkeys(f"{scenario.build} builds it" for scenario, _ in chosen))
     return "\n".join([line(machines, *versions.values()), "|---|---:|---:|",
-                      *(line(row.in_readme, *(scenario.figure(row, system) for system in versions)) for scenario, row in chosen)])
+                      *(line(row.in_readme, *(scenario.figure(row, system) for system in versions)) for scenario, row in chosen),
+                      "", f"kvd was measured as {builds}."])
 
 
 def recorded_scenarios(root: pathlib.Path) -> dict[str, Scenario]:
@@ -154,7 +157,7 @@ def pages(root: pathlib.Path) -> dict[pathlib.Path, str]:
         if name not in scenarios:  # the first result of a new version removes those of the version before
             return "This scenario has not been measured on this version yet."
         one = scenarios[name]
-        origin = textwrap.fill(f"Measured on {one.machine}; {one.extent}.", 128)
+        origin = textwrap.fill(f"Measured on {one.machine}, with the programs of {one.build}; {one.extent}.", 128)
         record = f"[All figures of this run](../bench/results/table.md#{name}) come from `{one.command}`."
         return "\n\n".join([one.table(ROWS[name]), *one.warnings, f"{origin}\n{record}"])
 

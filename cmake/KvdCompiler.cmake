@@ -55,9 +55,11 @@ endif()
 set(kvd_less_inlining "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=25")
 
 # For code outside the hot paths: tools, starts, settings. Larger units instantiate each template less often.
-# Clang inlines at -O1 as much as at -O2, and then takes as long. Call it after kvd_compile_together.
+# Clang inlines at -O1 as much as at -O2, and then takes as long. Link-time optimization would do that work
+# once for each program. Call it after kvd_compile_together.
 function(kvd_optimize_less target)
   target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1;-g0;$<$<CXX_COMPILER_ID:Clang>:${kvd_less_inlining}>>")
+  target_compile_options(${target} PRIVATE $<$<STREQUAL:${KVD_PROFILE},use>:-fno-lto>)
   set_target_properties(${target} PROPERTIES UNITY_BUILD_BATCH_SIZE 32)
 endfunction()
 

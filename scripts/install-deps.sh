@@ -18,9 +18,11 @@ if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
   # This clang-tidy does not search the headers of libraries, where older ones spend two thirds of their time.
   clang_linters=(clang-format-14 clang-tidy-22)
   sanitizer_packages=(libclang-rt-14-dev llvm-14 libpython3-dev)
+  optimizer_packages=(lld-14 llvm-14 xz-utils)  # for cmake/KvdProfile.cmake
 else
   clang_linters=(clang-tidy)
   sanitizer_packages=(libpython3-dev)
+  optimizer_packages=()
 fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
 build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
@@ -28,7 +30,8 @@ core_test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base 
 test_packages=("${core_test_packages[@]}" nghttp2-client jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs xfsprogs prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates
   nbdkit libnbd-bin fuse3 libnss3-tools nginx busybox)
-dist_packages=(binutils ca-certificates debian-archive-keyring jq python3 python3-venv dpkg-dev debhelper mmdebstrap)
+dist_packages=(binutils ca-certificates debian-archive-keyring jq python3 python3-venv dpkg-dev debhelper mmdebstrap
+  "${optimizer_packages[@]}")
 long_test_packages=(buildah lintian postgresql systemd-container default-jdk-headless maven nftables btrfs-progs caddy firefox-esr)
 lint_packages=("${clang_linters[@]}" jq shellcheck python3 python3-venv nodejs npm)
 profile_packages=(linux-perf)
@@ -49,6 +52,7 @@ case "${1:-build}" in
   test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
      "${sanitizer_packages[@]}") ;;
   dist) wanted=("${build_packages[@]}" "${dist_packages[@]}") ;;
+  dist-training) wanted=("${build_packages[@]}" "${core_test_packages[@]}" "${dist_packages[@]}" libclang-rt-14-dev) ;;
   lint) wanted=("${build_packages[@]}" "${lint_packages[@]}") ;;
   editor) wanted=("${build_packages[@]}" "${lint_packages[@]}" clangd) ;;
   go) wanted=(golang-go ca-certificates) ;;  # scripts/find-go.sh asks for it if the machine has no Go
@@ -57,7 +61,7 @@ case "${1:-build}" in
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
      "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
-  *) echo "usage: $0 [library|quick|image|build|test-core|test|test-all|dist|lint|editor|go|profile|asan-ubsan|tsan|fuzz|all]" >&2; exit 2 ;;
+  *) echo "usage: $0 [library|quick|image|build|test-core|test|test-all|dist|dist-training|lint|editor|go|profile|asan-ubsan|tsan|fuzz|all]" >&2; exit 2 ;;
 esac
 
 if [[ -n ${only_names:-} ]]; then

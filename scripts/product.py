@@ -44,6 +44,6 @@ def has_changed(paths: tuple[str, ...], commit: str) -> bool:
 
 
 def current_commit() -> str:
-    """The steps write pages, so those do not make the checkout dirty."""
-    is_dirty = has_changed((".", ":!*.md", ":!tests/release-steps.new", ":!bench/results"), "HEAD")
+    """The steps write pages and the profile, so those do not make the checkout dirty."""
+    is_dirty = has_changed((".", ":!*.md", ":!tests/release-steps.new", ":!bench/results", ":!cmake/kvd.proftext.xz"), "HEAD")
     return git("rev-parse", "--short=8", "HEAD").stdout.strip() + "-dirty" * is_dirty

@@ -49,7 +49,7 @@ SUBJECTS = {
     "search": ("src", "proto", "tools", "tests/fuzz", "tests/sim"),
 }
 # They take hours, or write files of the repository.
-ONLY_FOR_A_RELEASE = ("search", "scale", "systems", "dist", "release", "proof", "bench")
+ONLY_FOR_A_RELEASE = ("profile", "search", "scale", "systems", "dist", "release", "proof", "bench")
 # The flags of kvd-sim for each mode. No other step has found as many faults, and most of them in the first mode.
 SIMULATIONS = {
     "cluster": ["--seeds=2000"],
@@ -80,6 +80,11 @@ class Step(NamedTuple):
     part: str
     name: str
     command: list[str]
+
+
+# It changes the product, so it runs before the gate's build.
+PROFILE = Step("profile", "profile", ["scripts/dist-profile.py", "renew"])
+CHECK_PROFILE = "scripts/dist-profile.py check"
 
 
 def output(*command: str) -> str:
@@ -132,18 +137,21 @@ def gate_steps(build: pathlib.Path, version: str, long_tests: list[Step]) -> lis
         *(step for step in long_tests if step.part == GATE),
         Step(GATE, "robustness", proof_command(build, f"robustness:{'|'.join(ROBUSTNESS)}")),
         # One step, so that the tests cannot meet the packages of another product.
-        Step(GATE, "first_run", ["sh", "-c", f"make dist ARM64=no && KVD_DIST_READY=1 {shlex.join(first_run)}"]),
+        Step(GATE, "first_run",
+             ["sh", "-c", f"make dist ARM64=no && {CHECK_PROFILE} && KVD_DIST_READY=1 {shlex.join(first_run)}"]),
         Step(GATE, "asan-ubsan", ["scripts/run-sanitizers.sh", "asan-ubsan"]),
     ]
 
 
 def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[Step]:
+    def on_released_programs(name: str, *commands: list[str]) -> Step:
+        return Step("bench", name, ["sh", "-c", " && ".join(["scripts/dist.sh", CHECK_PROFILE, *map(shlex.join, commands)])])
+
     def benchmark(scenario: str, flags: list[str]) -> Step:
         out = records / f"bench_{scenario}"
-        measure = ["bench/cluster/run.py", f"--scenarios={scenario}", *flags, "--resume", f"--out={out}",
+        measure = ["bench/cluster/run.py", "--dist", f"--scenarios={scenario}", *flags, "--resume", f"--out={out}",
                    f"--bin-dir={build / 'bin'}"]
-        publish = ["bench/cluster/publish.py", f"--from={out}"]
-        return Step("bench", out.name, ["sh", "-c", f"{shlex.join(measure)} && {shlex.join(publish)}"])
+        return on_released_programs(out.name, measure, ["bench/cluster/publish.py", f"--from={out}"])
 
     def for_the_manual(name: str, *command: str) -> Step:
         """It prints a table for its section of bench/results/others.md."""
@@ -152,7 +160,8 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
 
     long_tests = long_test_steps(build)
     return [
-        # It comes first, because what it finds changes the product.
+        PROFILE,
+        # It comes early, because what it finds changes the product.
         Step("search", "fuzzers", ["env", "FUZZERS=", "TIME=60", "tests/fuzz/run.sh"]),
         Step("search", "mutants", ["env", "ONLY=", "tests/sim/mutants.sh"]),
         *(step for step in long_tests if step.part not in (GATE, "release")),
@@ -166,7 +175,9 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         for_the_manual("python", "bench/embedded/python_bench.py", "3"),
         for_the_manual("shared", "bench/embedded/shared_bench.py"),
         for_the_manual("interfaces", "bench/embedded/interfaces.py", f"--build={build}"),
-        for_the_manual("read_replicas", "bench/read_replicas.py", f"--bin-dir={build / 'bin'}"),
+        on_released_programs("bench_tools", ["bench/record.py", "tools", "bench/cluster/tool_start.py"]),
+        on_released_programs("bench_read_replicas", ["bench/record.py", "read-replicas", "bench/read_replicas.py",
+                                                     "--bin-dir=build/dist/bin", f"--kvbench={build / 'bin' / 'kvbench'}"]),
         *(benchmark(scenario, flags) for scenario, flags in BENCHMARKS.items()),
         *gate_steps(build, version, long_tests),
         Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
@@ -327,6 +338,12 @@ def main() -> int:
         return bool(args.missing or args.gate) and is_done(step, table.result(step.name), product)
 
     known = known_steps()
+    if not runs_nothing and any(step.name == PROFILE.name and not is_left_out(step) for step in chosen(known)):
+        records = Records(logs, table, known)
+        with records.claim(PROFILE) as claimed:
+            if claimed:
+                run(PROFILE, records, product)
+        product = fingerprint()
     if not runs_nothing and any(step.part == GATE and not is_left_out(step) for step in chosen(known)):
         build_for_gate(next(step for step in known if step.name == BUILD), Records(logs, table, known), product)
         known = known_steps()
@@ -336,7 +353,8 @@ def main() -> int:
         notes = {step.name: result._replace(why=" ".join(args.why.split())) for step in steps
                  if not is_done(step, result := table.result(step.name), product)}
         table.update([(step.part, step.name) for step in known], notes)
-    for step in [] if runs_nothing else [step for step in steps if step.name != BUILD and not is_left_out(step)]:
+    remaining = [step for step in steps if step.name not in (BUILD, PROFILE.name) and not is_left_out(step)]
+    for step in [] if runs_nothing else remaining:
         if not is_built():
             parser.error(f"{build}/bin/kvd does not exist; run `make build etcd` first")
         records = Records(logs, table, known)

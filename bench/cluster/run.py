@@ -2,7 +2,7 @@
 """kvd beside etcd: the same work on both, in alternating rounds, on this machine.
 
   run.py [--full | --scenarios NAME,...] [--rounds N] [--seconds S] [--scale X] [--out DIRECTORY]
-         [--bin-dir DIRECTORY] [--only kvd|etcd] [--commit ID] [--resume] [--fixed-rate-seconds S]
+         [--bin-dir DIRECTORY] [--dist] [--only kvd|etcd] [--commit ID] [--resume] [--fixed-rate-seconds S]
 
 Each scenario starts one cluster of one system at a time on loopback, with real fsync and a data directory of its own,
 which goes when it ends; in odd rounds etcd comes first. Without arguments a selection of about an hour runs, with
@@ -76,7 +76,7 @@ def commit():
 def implementation_of(name, args):
     """etcd is built from its Go modules."""
     if name == "kvd":
-        return Implementation(name, args.bin_dir)
+        return Implementation(name, os.path.join(ROOT, "build", "dist", "bin") if args.dist else args.bin_dir)
     if subprocess.run(["scripts/build-etcd.sh", RELEASES["3.7"]], cwd=ROOT, check=False).returncode == 0:
         return Implementation(name, binary=os.path.join(ROOT, "build", name, RELEASES["3.7"], name))
     print("run.py: using the etcd of this machine instead", flush=True)
@@ -146,6 +146,8 @@ def arguments():
                         help="replaces --seconds for those runs of kubernetes that have a fixed rate")
     parser.add_argument("--out", default=os.path.join(ROOT, "build", "bench"))
     parser.add_argument("--bin-dir", default=os.path.join(ROOT, "build", "release", "bin"))
+    parser.add_argument("--dist", action="store_true",
+                        help="measure the programs that scripts/dist.sh has built; only the load comes from --bin-dir")
     parser.add_argument("--only", choices=("kvd", "etcd"))
     parser.add_argument("--commit", help="what kvd was built from, where that is not this tree")
     parser.add_argument("--resume", action="store_true",
@@ -158,7 +160,8 @@ def arguments():
             "--fixed-rate-seconds": args.fixed_rate_seconds and f"{args.fixed_rate_seconds:g}",
             "--scale": args.scale if args.scale != 1 else None}
     words = [word for name, value in kept.items() if value for word in (name, str(value))]
-    args.command = shlex.join(["bench/cluster/run.py", *(["--full"] if args.full else []), *words])
+    switches = [name for name, is_set in (("--dist", args.dist), ("--full", args.full)) if is_set]
+    args.command = shlex.join(["bench/cluster/run.py", *switches, *words])
     return args
 
 

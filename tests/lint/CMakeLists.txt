@@ -38,6 +38,11 @@ endforeach()
 add_test(NAME system_update COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/system_update.py)
 set_tests_properties(system_update PROPERTIES LABELS build TIMEOUT 400)
 
+# It needs the packages of `make dist`.
+add_test(NAME profile_build COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/profile_build.py)
+set_tests_properties(profile_build PROPERTIES TIMEOUT 400)
+kvd_long_tests(systems "" profile_build)
+
 # Builds with a sanitizer leave some tests out.
 if(NOT KVD_SANITIZE)
   add_test(NAME registered_tests

@@ -23,6 +23,16 @@ def check_pages():
         assert template.count("{{" + name + "}}") == 1, f"the page must show {name} once"
 
 
+def check_named_build():
+    """The README names the build that the recorded commands have measured."""
+    sections = page.sections_of((ROOT / "bench/results/table.md").read_text(encoding="utf-8"))
+    if "kubernetes" not in sections:  # a new version has not been measured yet
+        return
+    ordinary = sections["kubernetes"].replace("run.py --dist", "run.py")
+    for section, build in ((ordinary, "programs"), (ordinary.replace("run.py", "run.py --dist"), "dist")):
+        assert page.readme_table({"kubernetes": page.Scenario(section)}).endswith(f"measured as `make {build}` builds it.")
+
+
 def check_recording(root):
     for folder in ("bench/results", "scripts/reference"):
         shutil.copytree(ROOT / folder, root / folder)
@@ -53,5 +63,6 @@ def check_recording(root):
 
 
 check_pages()
+check_named_build()
 with tempfile.TemporaryDirectory() as directory:
     check_recording(pathlib.Path(directory))

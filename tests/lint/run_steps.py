@@ -28,6 +28,8 @@ class Repository(unittest.TestCase):
                                "\techo build >> build/release/ran; test ! -e build/broken\n"
                                "dist:\n\techo dist >> build/release/ran\n")
         self.write("scripts/install-deps.sh", "#!/bin/sh\n")
+        self.write("scripts/dist-profile.py", '#!/bin/sh\n[ "$1" = renew ] || exec test ! -e build/outdated\n'
+                                              "echo renewed | tee cmake/kvd.proftext.xz >> build/release/ran\n")
         self.write("scripts/run-sanitizers.sh", '#!/bin/sh\necho "$1" >> build/release/ran\n')
         self.write("tests/conformance/compatibility/proof.py", "print('robustness', file=open('build/release/ran', 'a'))\n")
         self.write("tests/built/bin/kvd", "")
@@ -134,6 +136,14 @@ class Gate(Repository):
         self.git("checkout", "src")
         self.steps("--status")
         self.assertIn("unfinished: drilled", self.output)
+
+    def test_new_profile_is_part_of_the_product_that_it_tests(self):
+        self.write("build/outdated", "")
+        self.assertEqual(self.steps("--gate"), (1, [step for step in GATE if step != "installed"], NOT_PASSED))
+        (self.root / "build/outdated").unlink()
+        self.assertEqual(self.steps("--missing", "gate", "profile"), (0, ["renewed", *GATE], PASSED))
+        self.assertEqual(self.steps("--missing", "gate", "profile"), (0, [], PASSED))
+        self.assertNotIn("-dirty |", self.table.read_text())
 
     def test_no_step_runs_on_the_programs_of_an_earlier_build(self):
         self.write("build/broken", "")
