@@ -148,7 +148,8 @@ LINES = [
           ("2 ms, 4 kB", "mean", "latency_put_4k", "mean_in_writes", 1.3, " writes"),
           ("2 ms, 256 B", "p99", "latency_put_256", "p99_in_writes", 1.5, " writes"),
           ("2 ms, 4 kB", "device writes per sync", "latency_put_4k", "device_writes_per_sync", 1.1, ""),
-          ("25 MB/s, 500 puts a second", "p99", "cap_put_4k", "p99_us", 100_000, " µs"),
           ("25 MB/s, 500 puts a second", "longest put", "cap_put_4k", "max_us", 300_000, " µs"))),
+    *(Line(f"{file_system}, 25 MB/s, 500 puts a second", "p99", "cloud-disk", ratio(f"{file_system}_cap_put_4k", "p99_us"), 3,
+           at_least=False, measure=f"{file_system}_cap_put_4k") for file_system in ("ext4", "xfs")),
     compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

@@ -184,6 +184,10 @@ bool Store::TryFlush() {
   return impl->engine().TryFlush();
 }
 
+void Store::StartFlush() {
+  Impl()->engine().StartFlush();
+}
+
 bool Store::TryFlushAll() {
   const std::shared_ptr<StoreImpl> impl = Impl();
   impl->latest().WriteAll();  // without room, the next start restores them

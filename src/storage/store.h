@@ -377,7 +377,8 @@ class Store {
   // As StoreBuilder::RaiseRevision, and durable. It takes the next log index, so that no log leads to this state.
   // REQUIRES: no other thread writes; the store is only destroyed afterwards.
   void RaiseRevisionOnDisk(int64_t amount);
-  bool TryFlush();  // like Flush, but false if the disk has no room for it
+  bool TryFlush();    // like Flush, but false if the disk has no room for it
+  void StartFlush();  // as Engine::StartFlush
   // As TryFlush, with the latest records that wait in memory. Destroying the store then needs no second flush.
   bool TryFlushAll();
   // Keeps a series of short processes from piling up files (Engine::PrepareClose and MergeSmallFiles). Returns at once

@@ -289,7 +289,7 @@ void SpaceGuard::FlushEarly(const storage::EngineSizes& sizes) {
   const std::optional<uint64_t> due = EarlyFlushBytes(unflushed - before, sizes);
   if (!due || unflushed < *due || flushing_early_.exchange(true)) return;
   bulk_.Post([this] {
-    if (CanFlush()) store_.TryFlush();
+    if (CanFlush()) store_.StartFlush();
     flushing_early_.store(false);
   });
 }

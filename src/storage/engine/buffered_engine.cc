@@ -105,9 +105,9 @@ class BufferedEngine final : public Engine {
     const base::MutexLock writing(write_mutex_);
     const SortedPuts* const puts = changes.small();
     if (puts == nullptr) return WriteBuffer() && inner_->TryWrite(changes.AsLarge());
-    inner_->NoteDeferredWrite();
     return Collect(*puts) || (WriteBuffer() && Collect(*puts));
   }
+  void NoteCommit(size_t record_bytes) override { inner_->NoteCommit(record_bytes); }
   bool WaitForRoom() override { return inner_->WaitForRoom(); }
   Damage& damage() override { return inner_->damage(); }
 
@@ -161,6 +161,10 @@ class BufferedEngine final : public Engine {
   bool TryFlush() override {
     // An engine that has stopped its writes may take them again after a flush.
     return (TryDrain() || (inner_->TryFlush() && TryDrain())) && inner_->TryFlush();
+  }
+  void StartFlush() override {
+    TryDrain();
+    inner_->StartFlush();
   }
   void CompactRange(std::string_view lower, std::string_view upper) override {
     TryDrain();

@@ -98,8 +98,8 @@ class Engine {
     Write(batch);
     return true;
   }
-  // The caller has a write that it keeps for a later batch. The engine then spares the disk as for a Write.
-  virtual void NoteDeferredWrite() {}
+  // Entries of the log with so many bytes of records are being applied. That sets the pace of flushes and compactions.
+  virtual void NoteCommit(size_t /*record_bytes*/) {}
   // Returns when there may be room, at the latest after about 100 ms. False if the engine takes no writes any more.
   virtual bool WaitForRoom() { return true; }
 
@@ -177,6 +177,9 @@ class Engine {
   }
 
   virtual Damage& damage() { return damage_; }
+
+  // Begins a flush that frees memory, unless earlier work is piling up. It may return before the end.
+  virtual void StartFlush() { TryFlush(); }
 
  protected:
   // Repeats `write` until it succeeds, or reports damage.

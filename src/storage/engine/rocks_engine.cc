@@ -98,6 +98,9 @@ class EngineLogger final : public rocksdb::Logger {
 constexpr size_t kTableReadaheadBytes = 1 << 20;
 constexpr size_t kSliceReadaheadBytes = 256 << 10;
 
+// So many files in level 0 start its compaction.
+constexpr int kLevel0Files = 16;
+
 // Whether a scan from this key reads records of keys. The other tables have a few rows, and a start scans each of them.
 bool HasRecords(std::string_view lower) {
   if (lower.empty()) return true;
@@ -355,7 +358,6 @@ class RocksEngine : public Engine {
     WaitUntil([&] { return TryWrite(batch); });
   }
   bool TryWrite(WriteBatch& batch) override {
-    pace_->OnWrite();
     rocksdb::WriteBatch* const changes = &static_cast<RocksBatch&>(batch).batch;
     rocksdb::Status status = db_->Write(write_at_once_, changes);
     if (status.IsIncomplete()) {
@@ -370,7 +372,7 @@ class RocksEngine : public Engine {
     if (trial_ != nullptr) trial_->writes.push_back(*changes);
     return true;
   }
-  void NoteDeferredWrite() override { pace_->OnWrite(); }
+  void NoteCommit(size_t record_bytes) override { pace_->OnCommit(record_bytes); }
   bool WaitForRoom() override {
     disk_->WaitForRoom();
     return !disk_->failed();
@@ -411,9 +413,23 @@ class RocksEngine : public Engine {
     WaitUntil([this] { return TryFlush(); });
   }
   bool TryFlush() override {
+    const WritebackPace::Awaited awaited(*pace_);
     return !WaitsForDiskSpace() && Wrote(db_->Flush(flush_)) && AwaitFlushed(/*tries=*/20);
   }
+  void StartFlush() override {
+    // A second memtable that waits, however small, would count as a backlog and end the pauses.
+    if (IsFlushing() || WaitsForDiskSpace()) return;
+    // So would the small files that early flushes add to level 0 during a long compaction.
+    std::string files;
+    db_->GetProperty(rocksdb::DB::Properties::kNumFilesAtLevelPrefix + "0", &files);
+    if (std::strtol(files.c_str(), nullptr, 10) >= kLevel0Files + 2) return;
+    rocksdb::FlushOptions options = flush_;
+    options.wait = false;
+    // RocksDB refuses such a flush while it has stopped writes.
+    if (const rocksdb::Status status = db_->Flush(options); !status.IsTryAgain()) Wrote(status);
+  }
   void CompactRange(std::string_view lower, std::string_view upper) override {
+    const WritebackPace::Awaited awaited(*pace_);
     rocksdb::Slice from = ToSlice(lower), to = ToSlice(upper);
     rocksdb::CompactRangeOptions options;
     options.exclusive_manual_compaction = false;
@@ -423,10 +439,11 @@ class RocksEngine : public Engine {
         db_->CompactRange(options, lower.empty() ? nullptr : &from, upper.empty() ? nullptr : &to));
   }
   std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) override {
-    return NewRocksReclaim(*db_, scope, budget, stop_compacting_, damage(), copies_.get(),
+    return NewRocksReclaim(*db_, scope, budget, *pace_, stop_compacting_, damage(), copies_.get(),
                            [this](const rocksdb::Status& status) { NoteCompaction(status); });
   }
   void MergeSmallFiles(DiskBudget& budget) override {
+    const WritebackPace::Awaited awaited(*pace_);
     if (trial_ == nullptr && damage().error().empty())
       NoteCompaction(MergeSmallRocksFiles(*db_, budget, stop_compacting_));
   }
@@ -570,13 +587,17 @@ class RocksEngine : public Engine {
     return disk_->was_full() && IsFull(db_->Write(write_at_once_, &empty));
   }
 
+  bool IsFlushing() {
+    uint64_t unflushed = 0;
+    db_->GetIntProperty(rocksdb::DB::Properties::kNumImmutableMemTable, &unflushed);
+    return unflushed > 0;
+  }
+
   // Waits until all memtables are flushed, because after a full disk Flush of RocksDB 7.8 returns too early,
   // when the flush is only scheduled. False if they are not flushed after `tries` waits.
   bool AwaitFlushed(int tries = 1000) {
     for (int i = 0; i < tries; ++i) {
-      uint64_t unflushed = 0;
-      db_->GetIntProperty(rocksdb::DB::Properties::kNumImmutableMemTable, &unflushed);
-      if (unflushed == 0) return true;
+      if (!IsFlushing()) return true;
       disk_->WaitForRoom();
     }
     return false;
@@ -683,7 +704,7 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   o.target_file_size_base = in.target_file_bytes;
   // Each level-0 file spans all tables, so a compaction of level 0 rewrites most of a small database. Fewer
   // compactions are cheaper. Large files start one earlier, when together they have level_base_bytes.
-  o.level0_file_num_compaction_trigger = 16;
+  o.level0_file_num_compaction_trigger = kLevel0Files;
   o.level0_slowdown_writes_trigger = 28;
   o.level0_stop_writes_trigger = 44;
   RocksCompactionGate::AddTo(o, in.budget);
@@ -807,7 +828,7 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
   std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(std::make_shared<RocksGuards>(file_system));
   auto disk = std::make_shared<DiskListener>(calls, files);
   rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
-  if (!for_loading) writeback->SetSteps(rocks);
+  if (!for_loading) writeback->SetSteps(rocks, options.budget);
   // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
   // table cache. So if there are far fewer files than the limit, the limit is set after opening.
   const bool limited = options.max_open_files >= 0;

@@ -74,13 +74,14 @@ uint64_t BytesOnlyIn(const std::map<uint64_t, uint64_t>& files, const std::map<u
 
 class RocksReclaim final : public Reclaim {
  public:
-  RocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget, const std::atomic<bool>& stop,
-               const Damage& damage, base::CopyWatch* copies,
+  RocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget, WritebackPace& pace,
+               const std::atomic<bool>& stop, const Damage& damage, base::CopyWatch* copies,
                std::function<void(const rocksdb::Status&)> on_error)
       : db_(db),
         options_(db.GetOptions()),
         scope_(scope),
         budget_(budget),
+        pace_(pace),
         stop_(stop),
         damage_(damage),
         copies_(copies),
@@ -92,6 +93,7 @@ class RocksReclaim final : public Reclaim {
   ~RocksReclaim() override { gate_.Release(db_); }
 
   ReclaimStep Step() override {
+    const WritebackPace::Awaited awaited(pace_);
     gate_.Acquire(db_, stop_);
     const ReclaimStep step = stop_ ? ReclaimStep{Outcome::kFailed} : StepFrom(Examine());
     if (step.outcome != Outcome::kMoreToDo || !tables_.uses_extra_level()) gate_.Release(db_);
@@ -338,6 +340,7 @@ class RocksReclaim final : public Reclaim {
   const rocksdb::Options options_;
   const ReclaimScope scope_;
   DiskBudget& budget_;
+  WritebackPace& pace_;
   const std::atomic<bool>& stop_;
   const Damage& damage_;
   base::CopyWatch* const copies_;
@@ -354,10 +357,10 @@ class RocksReclaim final : public Reclaim {
 }  // namespace
 
 std::unique_ptr<Reclaim> NewRocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget,
-                                         const std::atomic<bool>& stop, const Damage& damage,
-                                         base::CopyWatch* copies,
+                                         WritebackPace& pace, const std::atomic<bool>& stop,
+                                         const Damage& damage, base::CopyWatch* copies,
                                          std::function<void(const rocksdb::Status&)> on_error) {
-  return std::make_unique<RocksReclaim>(db, scope, budget, stop, damage, copies, std::move(on_error));
+  return std::make_unique<RocksReclaim>(db, scope, budget, pace, stop, damage, copies, std::move(on_error));
 }
 
 }  // namespace kvd::storage

@@ -15,14 +15,15 @@
 #include "storage/engine/damage.h"
 #include "storage/engine/disk_budget.h"
 #include "storage/engine/reclaim.h"
+#include "storage/engine/writeback_pace.h"
 
 namespace kvd::storage {
 
 // No step begins once `stop` is set. `copies` may be null.
 // REQUIRES: `db` has a RocksCompactionGate, and the options of SetRewriteOptions.
 std::unique_ptr<Reclaim> NewRocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget,
-                                         const std::atomic<bool>& stop, const Damage& damage,
-                                         base::CopyWatch* copies,
+                                         WritebackPace& pace, const std::atomic<bool>& stop,
+                                         const Damage& damage, base::CopyWatch* copies,
                                          std::function<void(const rocksdb::Status&)> on_error);
 
 }  // namespace kvd::storage

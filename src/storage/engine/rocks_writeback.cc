@@ -5,7 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <cstdlib>
+#include <utility>
 
 #include "base/mutex.h"
 
@@ -40,17 +40,19 @@ class PacedFile final : public rocksdb::FSWritableFileOwnerWrapper {
 
  private:
   rocksdb::IOStatus Step(const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) {
-    if (const base::Nanos pause = pace_->TakeTurn(clock_.Monotonic()); pause > base::Nanos(0)) {
-      base::Mutex mutex;
-      base::CondVar never;
-      const base::MutexLock lock(mutex);
-      never.WaitFor(mutex, pause);
-    }
+    // Other priorities are those of the manifest, and of files that RocksDB has begun while it delayed writes.
+    if (GetIOPriority() == rocksdb::Env::IO_HIGH) AwaitTurn(WritebackPace::Job::kFlush);
+    if (GetIOPriority() == rocksdb::Env::IO_LOW) AwaitTurn(WritebackPace::Job::kCompaction);
     const uint64_t begin = std::exchange(submitted_, size_);
-    const base::Nanos start = clock_.Monotonic();
-    rocksdb::IOStatus status = target()->RangeSync(begin, size_ - begin, options, debug);
-    pace_->OnStep(clock_.Monotonic() - start);
-    return status;
+    return target()->RangeSync(begin, size_ - begin, options, debug);
+  }
+
+  void AwaitTurn(WritebackPace::Job job) {
+    base::Mutex mutex;
+    base::CondVar never;
+    const base::MutexLock lock(mutex);
+    for (base::Nanos pause; (pause = pace_->TakeTurn(job, clock_.Monotonic())) > base::Nanos(0);)
+      never.WaitFor(mutex, pause);
   }
 
   const base::Clock& clock_;
@@ -59,11 +61,15 @@ class PacedFile final : public rocksdb::FSWritableFileOwnerWrapper {
   uint64_t submitted_ = 0;
 };
 
-// Tells the pace when RocksDB comes near a delay of writes.
+// Tells the pace when unfinished work takes too much memory or disk space, or comes near a delay of writes.
 class BacklogListener final : public rocksdb::EventListener {
  public:
-  BacklogListener(std::shared_ptr<WritebackPace> pace, const rocksdb::Options& options)
+  BacklogListener(std::shared_ptr<WritebackPace> pace, std::shared_ptr<DiskBudget> budget,
+                  const rocksdb::Options& options)
       : pace_(std::move(pace)),
+        budget_(std::move(budget)),
+        little_space_(static_cast<int64_t>(2 * options.write_buffer_size)),
+        many_bytes_(options.max_bytes_for_level_base * 5 / 2),
         many_files_((options.level0_file_num_compaction_trigger + options.level0_slowdown_writes_trigger) /
                     2) {}
 
@@ -72,20 +78,28 @@ class BacklogListener final : public rocksdb::EventListener {
     if (++unflushed_ > 1) pace_->SetBehind(true);
   }
   void OnFlushCompleted(rocksdb::DB* db, const rocksdb::FlushJobInfo&) override { Update(*db); }
+  void OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo&) override { Update(*db); }
   void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo&) override { Update(*db); }
 
  private:
   void Update(rocksdb::DB& db) {
     uint64_t unflushed = 0;
-    std::string files;
+    rocksdb::ColumnFamilyMetaData meta;
     db.GetIntProperty(rocksdb::DB::Properties::kNumImmutableMemTable, &unflushed);
-    db.GetProperty(rocksdb::DB::Properties::kNumFilesAtLevelPrefix + "0", &files);
+    db.GetColumnFamilyMetaData(&meta);
+    const rocksdb::LevelMetaData& level0 = meta.levels[0];
+    // A compaction frees its input only at its end, and the writes until then need space too.
+    const bool lacks_space = budget_ != nullptr && budget_->Surplus() < little_space_;
     const base::MutexLock lock(mutex_);
     unflushed_ = unflushed;
-    pace_->SetBehind(unflushed > 1 || std::strtol(files.c_str(), nullptr, 10) >= many_files_);
+    pace_->SetBehind(unflushed > 1 || std::cmp_greater_equal(level0.files.size(), many_files_) ||
+                     level0.size >= many_bytes_ || lacks_space);
   }
 
   const std::shared_ptr<WritebackPace> pace_;
+  const std::shared_ptr<DiskBudget> budget_;
+  const int64_t little_space_;
+  const uint64_t many_bytes_;  // in level 0
   const int many_files_;
   base::Mutex mutex_;
   uint64_t unflushed_ ABSL_GUARDED_BY(mutex_) = 0;  // full memtables
@@ -93,12 +107,12 @@ class BacklogListener final : public rocksdb::EventListener {
 
 }  // namespace
 
-void RocksWriteback::SetSteps(rocksdb::Options& options) const {
+void RocksWriteback::SetSteps(rocksdb::Options& options, std::shared_ptr<DiskBudget> budget) const {
   options.writable_file_max_buffer_size = WritebackPace::kStepBytes;
   // With a rate limiter, RocksDB takes 0 for 1 MiB.
   options.bytes_per_sync = UINT64_MAX;
   options.strict_bytes_per_sync = true;
-  options.listeners.push_back(std::make_shared<BacklogListener>(pace_, options));
+  options.listeners.push_back(std::make_shared<BacklogListener>(pace_, std::move(budget), options));
 }
 
 rocksdb::IOStatus RocksWriteback::NewWritableFile(const std::string& path,

@@ -17,6 +17,7 @@
 
 #include "absl/status/status.h"
 #include "base/clock.h"
+#include "storage/engine/disk_budget.h"
 #include "storage/engine/writeback_pace.h"
 
 namespace kvd::storage {
@@ -29,7 +30,8 @@ class RocksWriteback final : public rocksdb::FileSystemWrapper {
       : FileSystemWrapper(files), clock_(clock), before_table_(std::move(before_table)) {}
 
   // Makes a database with `options` leave the writeback to this object, and report when it is behind.
-  void SetSteps(rocksdb::Options& options) const;
+  // `budget` is null for unlimited space.
+  void SetSteps(rocksdb::Options& options, std::shared_ptr<DiskBudget> budget) const;
   const std::shared_ptr<WritebackPace>& pace() const { return pace_; }
 
   const char* Name() const override { return "kvd.Writeback"; }

@@ -29,6 +29,10 @@ constexpr size_t kTakenPerChange = 2;
 // Add prefetches the nodes of this many changes together.
 constexpr size_t kGroupChanges = 32;
 
+double ShareOf(size_t part, size_t whole) {
+  return whole == 0 ? 1 : static_cast<double>(part) / static_cast<double>(whole);
+}
+
 }  // namespace
 
 // One cache line: most reads find the node in memory that the processor has not cached.
@@ -281,13 +285,17 @@ void LatestRecords::BeginRound(int64_t revision) {
 
 bool LatestRecords::TakeDue(size_t changes, int64_t revision, WriteBatch& batch) {
   size_t max_records = kMinTaken + kTakenPerChange * changes;
-  bool due = next_round_bytes_ >= options_.due_bytes || next_round_changes_ >= options_.due_changes;
+  // A round is spread over the first half of the time in which the next one becomes due. Written at once, it would fill
+  // a memtable faster than the pace of flushes empties one.
+  const bool has_round = taken_end_ < round_.size();
+  const double share = has_round ? ShareOf(taken_end_, round_.size()) / 2 : 1;
+  bool due = ShareOf(next_round_bytes_, options_.due_bytes) >= share ||
+             ShareOf(next_round_changes_, options_.due_changes) >= share;
   if (KVD_BUGGIFY("storage/latest due")) {
-    due = !next_round_.empty();
+    due = has_round || !next_round_.empty();
     max_records = 1;
   }
-  if (taken_end_ == round_.size() && !due) return false;
-  return TakeSome(max_records, revision, batch);
+  return due && TakeSome(max_records, revision, batch);
 }
 
 bool LatestRecords::TakeSome(size_t max_records, int64_t revision, WriteBatch& batch) {

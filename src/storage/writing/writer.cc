@@ -244,6 +244,7 @@ bool Writer::Commit(AppliedState applied) {
   }
   batch_->Put(TableKey(Table::kMeta, kStateKey), EncodeState(state_));
   if (conf_state_) batch_->Put(TableKey(Table::kMeta, kConfStateKey), *conf_state_);
+  store_.engine().NoteCommit(record_bytes_);
   while (!WriteAndPublish()) {
     if (!store_.engine().WaitForRoom() || !may_wait_) {
       Spoil();

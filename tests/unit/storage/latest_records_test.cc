@@ -173,6 +173,8 @@ TEST_F(LatestRecordsTest, TakeDue_InSlices_HasTheMarkOnlyInTheLast) {
   Put("k100", "new");
   Put("k199", "new");
   Put("k1", "new");
+  for (int i = 0; i < 29; ++i)
+    Put("k1", "new");  // the next slice is due after half as many changes as the first has
   Changes second = Taken(3);
   ASSERT_EQ(second.size(), 37u);
   EXPECT_EQ(second.front(), "Lk164=old");
@@ -183,10 +185,31 @@ TEST_F(LatestRecordsTest, TakeDue_InSlices_HasTheMarkOnlyInTheLast) {
   EXPECT_EQ(Taken(), Changes());
   Recorder rest;
   EXPECT_TRUE(latest_->TakeAll(revision_, rest));
-  EXPECT_EQ(rest.changes, (Changes{"Lk1=new", "Lk100=new", "through 104"}));
+  EXPECT_EQ(rest.changes, (Changes{"Lk1=new", "Lk100=new", "through 133"}));
   latest_->MarkWritten();
   EXPECT_TRUE(latest_->AllWritten());
   EXPECT_FALSE(latest_->TakeAll(revision_, rest));
+}
+
+TEST_F(LatestRecordsTest, TakeDue_SpreadsARoundOverHalfTheTimeUntilTheNext) {
+  constexpr size_t kKeys = 2000;
+  for (const LatestRecords::Options& options :
+       {LatestRecords::Options{.due_changes = kKeys}, {.due_bytes = kKeys * 1000}}) {
+    Make(options);
+    size_t changes = 0, written = 0;
+    const auto commit = [&] {
+      Put(std::to_string(10'000 + changes++), std::string(1000, 'v'));
+      written += Taken(1).size();
+      latest_->MarkWritten();
+    };
+    while (written == 0) commit();
+    const size_t round = changes;
+    const int64_t through = revision_;
+    while (changes < round + round / 4) commit();
+    EXPECT_NEAR(written, round / 2, 100);
+    while (changes <= round + round / 2) commit();
+    EXPECT_TRUE(latest_->WrittenThrough(through));
+  }
 }
 
 TEST_F(LatestRecordsTest, TakeSome_WrittenThrough_OnceAllUpToTheRevisionAreWritten) {
