@@ -122,19 +122,21 @@ def interruption(scene, program):
 
 def transactions(scene, most_keys):
     keys = scene.keys
-    for first in range(0, 1000, 50):
-        revision = keys.put_all({f"/t/{n}": "old" for n in range(first, first + 50)})
+
+    def put_every_other_large(parity):
+        for first in range(0, 1000, 50):
+            revision = keys.put_all({f"/t/{n:03}": "x" * (1000 if n % 2 == parity else 1) for n in range(first, first + 50)})
+        return revision
+
+    revision = put_every_other_large(0)
     wanted = keys.values("/t/")
-    for rate, most in most_keys.items():
-        scene.run("limit", "set", "/t/", "--max-bytes=1GiB", f"--writes-per-second={rate}")
-        keys.delete_prefix("/t/")
-        for first in range(0, 200, 50):
-            keys.put_all({f"/t/later-{n}": "new" for n in range(first, first + 50)})
-        scene.run("undo", *exactly("/t/", revision), "--yes")
-        assert keys.values("/t/") == wanted
-        sizes = collections.Counter(record["mod_revision"] for record in keys.records("/t/").values())
-        assert max(sizes.values()) == most, sizes
-    testing.step("transactions are large, unless a rate or --max-txn-ops is in the way")
+    put_every_other_large(1)
+    scene.run("limit", "set", "/t/", "--max-bytes=700000")
+    scene.run("undo", *exactly("/t/", revision), "--yes")
+    assert keys.values("/t/") == wanted
+    sizes = collections.Counter(record["mod_revision"] for record in keys.records("/t/").values())
+    assert max(sizes.values()) == most_keys, sizes
+    testing.step("transactions fit --max-txn-ops, and a prefix that is nearly full")
 
 
 def short_timeout(scene):
@@ -199,7 +201,7 @@ def control_plane(scene):
 def other_cluster(args, backup):
     with Cluster(args.implementation, 1, ["--bcrypt-cost=4", "--max-txn-ops=50"]) as cluster:
         scene, words = Scene(cluster), ["--prefix=/a/", "--exact", f"--from={backup}"]
-        transactions(scene, {0: 50})
+        transactions(scene, 31)
         scene.keys.put("/a/own", "1")
         scene.refuses("of another cluster", *words)
         for line in ("user add root:word", "user add ann:word", "role add r", "role grant-permission r read /a/ --prefix",
@@ -229,7 +231,7 @@ def main():
         leases(scene)
         writers(scene)
         interruption(scene, testing.need_helper(args, "kvctl"))
-        transactions(scene, {0: 960, 100_000: 127})
+        transactions(scene, 127)
         short_timeout(scene)
         control_plane(scene)
         other_cluster(args, backup)

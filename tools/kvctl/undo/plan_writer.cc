@@ -13,7 +13,6 @@
 #include "base/strings.h"
 #include "commands/limit_store.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "kvdpb/usage.pb.h"
 
 namespace kvd::ctl::undo {
 namespace {
@@ -24,10 +23,9 @@ using etcdserverpb::TxnResponse;
 using Batch = absl::Span<Item* const>;
 
 // For the defaults of --max-txn-ops and --max-request-bytes. A nested transaction takes one of the 128 operations.
+// Do not nest further to fit more keys. A client of Kubernetes that loses its watch within a revision misses the rest of that
+// revision, and a limit of the size counts all that a transaction adds, but nothing that it frees.
 constexpr size_t kMostBatchKeys = 127;
-// --exact needs no compares, so it fits more keys into groups: the groups and the keys of one group share those operations.
-constexpr size_t kGroupKeys = 120;
-constexpr size_t kMostGroups = 8;
 constexpr size_t kMostBatchBytes = 1 << 20;
 // For the framing of a transaction, and the header with the name of the user.
 constexpr size_t kRequestSpareBytes = 1024;
@@ -51,7 +49,7 @@ size_t BytesOfItem(const Item& item) {
 // Cuts the items that are written into transactions, and makes these smaller when a member refuses their size.
 class Batches {
  public:
-  Batches(Plan& plan, size_t most_keys) : most_keys_(most_keys) {
+  explicit Batches(Plan& plan) {
     for (Item& item : plan.items) {
       if (item.changes()) items_.push_back(&item);
     }
@@ -100,21 +98,9 @@ class Batches {
   }
 
   std::vector<Item*> items_;
-  size_t most_keys_;
+  size_t most_keys_ = kMostBatchKeys;
   size_t most_bytes_ = kMostBatchBytes;
 };
-
-// Whether a rate of writes may hold for keys of the plan. Other clients would have to wait for the debt of a large transaction.
-bool MayHaveRate(Client& client, const Plan& plan) {
-  kvdpb::LimitsResponse response;
-  const Status asked = client.Call(kvdpb::LimitsRequest(), &response, Retry::kRead);
-  if (!asked.ok()) return asked.code() != Code::kUnimplemented;
-  return std::any_of(response.limits().begin(), response.limits().end(), [&](const kvdpb::LimitUse& limit) {
-    const auto is_covered = [&](const Item& item) { return item.key.starts_with(limit.prefix()); };
-    return (limit.writes_per_second() > 0 || limit.bytes_per_second() > 0) &&
-           std::ranges::any_of(plan.items, is_covered);
-  });
-}
 
 absl::Status SendTxn(Client& client, const TxnRequest& request, TxnResponse* response) {
   for (const absl::Time limit = base::SteadyNow() + kRepeatFor;;) {
@@ -191,13 +177,10 @@ class BatchWriter {
 
   absl::Status SendExactly(const std::vector<Item*>& items) {
     TxnRequest request;
-    TxnRequest* group = &request;
-    for (size_t i = 0; i < items.size(); ++i) {
-      if (items.size() > kMostBatchKeys && i % kGroupKeys == 0)
-        group = request.add_success()->mutable_request_txn();
-      if (!items[i]->writes()) {
-        group->add_success()->mutable_request_delete_range()->set_key(items[i]->key);
-      } else if (absl::Status added = AddPut(*items[i], *group); !added.ok()) {
+    for (const Item* item : items) {
+      if (!item->writes()) {
+        request.add_success()->mutable_request_delete_range()->set_key(item->key);
+      } else if (absl::Status added = AddPut(*item, request); !added.ok()) {
         return added;
       }
     }
@@ -255,7 +238,7 @@ absl::Status CheckPermissions(const LiveCluster& cluster, Plan& plan) {
     TxnResponse response;
     return SendTxn(cluster.client(), request, &response);
   };
-  absl::Status sent = Batches(plan, kMostBatchKeys).SendAll(send, [](Item&) {});
+  absl::Status sent = Batches(plan).SendAll(send, [](Item&) {});
   if (!absl::IsPermissionDenied(sent)) return sent;
   return absl::PermissionDeniedError(base::StrCat(
       sent.message(),
@@ -287,9 +270,7 @@ absl::Status WritePlan(const LiveCluster& cluster, const PlanOptions& options, P
     if (written.ok()) on_progress(batch.size(), bytes);
     return written;
   };
-  const bool has_groups =
-      options.exact && plan.items.size() > kMostBatchKeys && !MayHaveRate(cluster.client(), plan);
-  return Batches(plan, has_groups ? kMostGroups * kGroupKeys : kMostBatchKeys).SendAll(send, [](Item& item) {
+  return Batches(plan).SendAll(send, [](Item& item) {
     item.action = Action::kTooLarge;
     item.note = base::StrCat("fits with --max-request-bytes=", BytesOfItem(item) + kRequestSpareBytes);
   });
