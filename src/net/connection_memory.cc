@@ -16,9 +16,11 @@ constexpr size_t kTakenBytes = size_t{64} << 10;
 constexpr int kUrgency = 10;
 
 // Whether other clients may be waiting for memory. Events and huge responses leave the shares of calls their room. But
-// beyond half of the budget they stop the watchers that are behind (MemoryWatch), and later other huge responses.
-bool IsNeededByOthers(const base::MemoryBudget& budget) {
-  return budget.IsUrgent() || budget.IsShort() || budget.used() > budget.limit() / 2;
+// beyond half of the budget they stop the watchers that are behind (MemoryWatch), and later other huge responses. The
+// client's own charge is left out, because one that pauses within a huge response may be the only client.
+bool IsNeededByOthers(const base::MemoryCharge& own) {
+  const base::MemoryBudget& budget = own.budget();
+  return budget.IsUrgent() || budget.IsShort() || budget.used() > budget.limit() / 2 + own.charged();
 }
 
 }  // namespace
@@ -107,7 +109,7 @@ void ConnectionMemory::OnTimer() {
   const base::Nanos stall_limit = connection_.config().options.stall_limit / (urgent ? kUrgency : 1);
   if (load.waiting < kLittleBytes || load.taken - taken_ >= due_) {
     BeginInterval(load);
-  } else if (now - begun_ >= stall_limit && IsNeededByOthers(budget())) {
+  } else if (now - begun_ >= stall_limit && IsNeededByOthers(charge_)) {
     budget().Refuse(base::MemoryBudget::Refusal::kConnection);
     return connection_.Close();
   }

@@ -413,6 +413,17 @@ TEST_F(Memory, ClientDoesNotRead_ClosedWhileEventsTakeMostOfTheMemory) {
   reader.AwaitPing();
 }
 
+TEST_F(Memory, OnlyClientPausesWithinAHugeResponse_StaysConnected) {
+  Start();
+  Http2Client client(*server_);
+  client.Call(1, "/test.Echo/Sized", std::to_string(40 * kMiB));
+  ASSERT_TRUE(Becomes([&] { return budget_.used() > budget_.limit() / 2; }));
+  std::this_thread::sleep_for(3 * options_.stall_limit);
+  ASSERT_EQ(budget_.refusals(), 0u);
+  client.OpenWindows();
+  EXPECT_EQ(client.Finish(1), 1u);
+}
+
 TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes_AndKeepsThem) {
   Start();
   Http2Client client(*server_);
