@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <utility>
 
 #include "base/mutex.h"
@@ -51,8 +52,16 @@ class PacedFile final : public rocksdb::FSWritableFileOwnerWrapper {
     base::Mutex mutex;
     base::CondVar never;
     const base::MutexLock lock(mutex);
-    for (base::Nanos pause; (pause = pace_->TakeTurn(job, clock_.Monotonic())) > base::Nanos(0);)
-      never.WaitFor(mutex, pause);
+    for (base::Nanos pause; (pause = TakeTurn(job)) > base::Nanos(0);) never.WaitFor(mutex, pause);
+  }
+
+  // All databases of a process share one thread for flushes and one for compactions. A database has one job of each
+  // kind at a time, so a job in the queue is that of another database, and a pause would hold it back.
+  base::Nanos TakeTurn(WritebackPace::Job job) {
+    const auto pool = job == WritebackPace::Job::kFlush ? rocksdb::Env::HIGH : rocksdb::Env::LOW;
+    std::optional<WritebackPace::Awaited> awaited;
+    if (rocksdb::Env::Default()->GetThreadPoolQueueLen(pool) > 0) awaited.emplace(*pace_);
+    return pace_->TakeTurn(job, clock_.Monotonic());
   }
 
   const base::Clock& clock_;

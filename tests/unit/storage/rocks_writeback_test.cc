@@ -222,6 +222,36 @@ TEST_F(PacedDatabaseTest, FlushesAndCompactions_WaitForTheirTurn) {
   EXPECT_TRUE(Pauses([this] { return db_->CompactRange({}, nullptr, nullptr); }));
 }
 
+TEST_F(PacedDatabaseTest, AnotherDatabaseOfTheProcess_DoesNotWaitForThePauses) {
+  Open();
+  const EngineHome other_home(EngineKind::kRocks);
+  const auto other = OpenRocksEngine(other_home.path(), {}).value();
+  const auto batch = other->NewBatch();
+  batch->Put("k", "v");
+  batch->Put("l", "v");
+  const auto ends_beside = [this](const std::function<rocksdb::Status()>& job,
+                                  const std::function<void()>& work) {
+    pace().OnCommit(0);
+    clock_.readings = 0;
+    std::future<rocksdb::Status> paced = std::async(std::launch::async, job);
+    while (clock_.readings < 3 && paced.wait_for(milliseconds(1)) != std::future_status::ready) continue;
+    std::future<void> done = std::async(std::launch::async, work);
+    const bool has_ended = done.wait_for(std::chrono::seconds(20)) == std::future_status::ready;
+    const WritebackPace::Awaited awaited(pace());
+    EXPECT_TRUE(paced.get().ok());
+    done.get();
+    return has_ended;
+  };
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_TRUE(db_->Put({}, "a", "").ok());  // files of a single key would only be moved
+    Put(3 * WritebackPace::kStepBytes);
+    other->Write(*batch);
+    EXPECT_TRUE(ends_beside([this] { return db_->Flush({}); }, [&] { other->Flush(); }));
+  }
+  EXPECT_TRUE(ends_beside([this] { return db_->CompactRange({}, nullptr, nullptr); },
+                          [&] { other->CompactRange({}, {}); }));
+}
+
 TEST_F(PacedDatabaseTest, LargeLevel0_IsBehind) {
   options_.max_bytes_for_level_base = 100'000;
   Open();
