@@ -139,6 +139,46 @@ def families(scene):
     testing.step("owners come first, a claim needs the restart, and a definition names its dependents")
 
 
+def transactions(scene):
+    def revisions(then, now, *flags):
+        """key -> the revision in which the undo has changed it"""
+        scene.change(then, now)
+        scene.revision, earlier = scene.keys.revision() + 1, scene.revision
+        scene.undo("--controllers-restarted", f"--to-revision={earlier}", *flags)
+        return {change["key"].removeprefix(ROOT): change["revision"] for change in scene.history(ROOT, "--prefix")}
+
+    def three(resource, value):
+        return {f"{resource}/a/{n}": value(str(n)) for n in range(3)}
+
+    def replica_set(name, replicas):
+        return {f"replicasets/a/{name}": protobuf_object("ReplicaSet", "a", name, field(2, field(1, replicas)), "apps/v1",
+                                                         ("apps/v1", "Deployment", "web"))}
+
+    live = {"secrets/b/live": sealed("key")}
+    kinds = [three("configmaps", lambda name: protobuf_object("ConfigMap", "a", name)), three("secrets", lambda _: sealed("key")),
+             three("example.com/things", lambda name: json_object("Thing", "a", name))]
+    for objects in kinds:
+        for then, now, flags in ((objects, {}, []), (objects, {}, ["--exact"]), ({}, objects, ["--exact"])):
+            written = revisions(live | then, live | now, *flags)
+            assert len({written[key] for key in objects}) == 3, written
+    written = revisions(kinds[0] | {"plain/a/0": "text", "plain/a/1": "text"}, {})
+    assert written["plain/a/0"] == written["plain/a/1"], written
+
+    web = {"deployments/a/web": protobuf_object("Deployment", "a", "web", api="apps/v1")}
+    written = revisions(web | replica_set("0", 0) | replica_set("1", 0) | replica_set("now", 2), {})
+    assert written["deployments/a/web"] == written["replicasets/a/now"] and len(set(written.values())) == 3, written
+    owner = ("apps/v1", "StatefulSet", "db")
+    members = {"statefulsets/a/db": protobuf_object("StatefulSet", "a", "db", api="apps/v1")}
+    pods = three("pods", lambda name: protobuf_object("Pod", "a", name, owner=owner))
+    claims = three("persistentvolumeclaims", lambda name: protobuf_object("PersistentVolumeClaim", "a", name, owner=owner))
+    written = revisions(members | pods | claims, {}, "--exact")
+    assert len({written[key] for key in members | claims}) == 1 and len({written[key] for key in pods}) == 3, written
+    for family in (members | dict.fromkeys(claims, sealed("key")), kinds[1] | {"example.com/databases/a/db": sealed("key")}):
+        written = revisions(live | family, live)
+        assert len({written[key] for key in family}) == 1, written
+    testing.step("objects of one resource get their own revisions, unless they must come with their owner")
+
+
 def deleted_again(scene):
     key, value = ROOT + "configmaps/a/b", protobuf_object("ConfigMap", "a", "b")
     for collect in (lambda: scene.keys.delete(key), lambda: (scene.keys.delete(key), scene.keys.put(key, value)),
@@ -165,7 +205,7 @@ def main():
     args = testing.arguments(__doc__)
     with Scratch() as archive, Cluster(args.implementation, 1, [f"--backup-to=file://{archive}",
                                                                 "--backup-sync-interval=1s"]) as cluster:
-        for check in (left_out, unreadable, overwritten, families, deleted_again):
+        for check in (left_out, unreadable, overwritten, families, transactions, deleted_again):
             check(Scene(cluster))
         filters(Scene(cluster), f"--from={archive}")
 

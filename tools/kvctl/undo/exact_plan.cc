@@ -94,11 +94,13 @@ absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selectio
   Plan orphans;
   absl::Status read = cluster.Read(selection, 0, [&](const Change& now) {
     if (deleted.contains(now.key)) made_again.emplace(now.key);
-    if (!deleted.contains(NamespaceKeyOf(live.PlaceOf(now.key)))) return;
+    const Place place = live.PlaceOf(now.key);
+    if (!deleted.contains(NamespaceKeyOf(place))) return;
     orphans.items.push_back({.key = std::string(now.key),
                              .put = {},
                              .action = Action::kDelete,
                              .is_object = true,
+                             .resource = place.RootAndResource(),
                              .note = "it was made in a namespace that the undo has deleted"});
   });
   if (!read.ok()) return read;

@@ -22,6 +22,7 @@ enum class Rank : uint8_t {
   kNamespace,
   kNeededByPods,
   kOther,
+  kSpare,  // see IsSpare
   kUnreadableCustom,
   kUnreadableWorkload,
   kUnreadableOfWorkload,
@@ -48,6 +49,20 @@ Rank RankOf(const Place& place, bool is_unreadable) {
   return is({"endpointslices", "pods"}) ? Rank::kUnreadablePod : Rank::kUnreadable;
 }
 
+// The kinds whose objects usually own others.
+bool IsOwnerKind(const Place& place) {
+  return RankOf(place, true) >= Rank::kUnreadableCustom && RankOf(place, true) < Rank::kUnreadable;
+}
+
+// A family shares a transaction, because a controller that misses a dependent makes a new one, such as an empty claim or another
+// password. That does no harm with a pod, and does not happen with the ReplicaSet of an earlier rollout. So these may come later.
+bool IsSpare(const Place& place, const Node& object) {
+  if (object.children.empty()) return false;
+  const std::string& replicas = object["spec"]["replicas"].text;
+  return place.resource == "pods" ||
+         (place.resource == "replicasets" && (replicas.empty() || replicas == "0"));
+}
+
 Node DecodeOrEmpty(std::string_view value) {
   return k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
 }
@@ -65,6 +80,7 @@ class KubernetesPlanner {
       if (plan_.items[i].is_object) FindPredecessors(i);
     }
     const std::vector<size_t> order = OrderByOwners();
+    JoinUnknownFamilies(order);
     Warn();
     std::vector<Item> ordered;
     ordered.reserve(order.size());
@@ -125,6 +141,8 @@ class KubernetesPlanner {
                  is_unreadable,
                  metadata["ownerReferences"].children,
                  {}};
+    if (IsSpare(place, object))
+      facts_[i].order = {Rank::kSpare, -item.put.create_revision};  // the newest first
     if (!metadata["uid"].text.empty()) by_uid_[metadata["uid"].text] = i;
     if (item.action == Action::kEqual || item.action == Action::kDiffers) return absl::OkStatus();
     const bool was_being_deleted = metadata["deletionTimestamp"].type == Node::Type::kText;
@@ -144,8 +162,7 @@ class KubernetesPlanner {
           place, *value, object, live_, options_, [this](const std::string& key) { return AfterPlan(key); },
           item);
     }
-    creates_owner_ |= item.action == Action::kCreate && RankOf(place, true) > Rank::kOther &&
-                      RankOf(place, true) < Rank::kUnreadable;
+    creates_owner_ |= item.action == Action::kCreate && IsOwnerKind(place);
     return absl::OkStatus();
   }
 
@@ -238,7 +255,7 @@ class KubernetesPlanner {
     std::vector<size_t> order;
     std::vector<bool> is_placed(facts_.size());
     const auto place_family = [&](size_t root) {
-      bool is_first = true;
+      std::vector<size_t> family;  // what is written, but for late items
       for (std::vector<size_t> pending = {root}; !pending.empty();) {
         const size_t i = pending.back();
         pending.pop_back();
@@ -247,17 +264,47 @@ class KubernetesPlanner {
         order.push_back(i);
         Item& item = plan_.items[i];
         if (item.writes()) CheckOwners(i);
-        if (item.writes()) item.begins_family = std::exchange(is_first, false) || item.is_late;
+        if (item.writes() && !item.is_late) family.push_back(i);
         for (auto next = dependents[i].rbegin(); next != dependents[i].rend(); ++next) {
           if (--awaited[*next] == 0) pending.push_back(*next);
         }
       }
+      // The first dependent stays, because a Deployment without replicas needs its newest ReplicaSet.
+      while (family.size() > 2 && facts_[family.back()].order.first == Rank::kSpare) family.pop_back();
+      for (size_t n = 1; n < family.size(); ++n) plan_.items[family[n]].begins_family = false;
     };
     for (const size_t i : by_rank) {
       if (awaited[i] == 0) place_family(i);
     }
     for (const size_t i : by_rank) place_family(i);  // objects that own each other
     return order;
+  }
+
+  // An unreadable object may belong to any owner that is created in its namespace, so all from the first of these up to the object
+  // count as one family. That is pointless if they do not fit into a transaction, but a claim must at least follow quickly.
+  void JoinUnknownFamilies(const std::vector<size_t>& order) {
+    std::vector<Item*> written;
+    std::map<std::string, size_t> first_owner, first_custom;  // places in `written`, by namespace
+    for (const size_t i : order) {
+      Item& item = plan_.items[i];
+      if (!item.writes() || item.is_late) continue;
+      const size_t own = written.size();
+      written.push_back(&item);
+      if (!item.is_object) continue;
+      const Place place = live_.PlaceOf(item.key);
+      const std::string space = place.root + place.name_space;
+      const bool only_of_operators =
+          place.is_custom() || place.resource == "secrets" || place.resource == "configmaps";
+      const auto& owners = only_of_operators ? first_custom : first_owner;
+      const auto owner = owners.find(space);
+      if (facts_[i].is_unreadable && owner != owners.end() &&
+          (own - owner->second < kMostBatchKeys || place.resource == "persistentvolumeclaims")) {
+        for (size_t n = own; n > owner->second; --n) written[n]->begins_family = false;
+      }
+      if (item.action != Action::kCreate || !IsOwnerKind(place)) continue;
+      first_owner.try_emplace(space, own);
+      if (place.is_custom()) first_custom.try_emplace(space, own);
+    }
   }
 
   void Warn() {

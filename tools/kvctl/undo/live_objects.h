@@ -27,6 +27,7 @@ struct Place {
     return resource.find('.') != std::string::npos && !resource.starts_with("apiextensions.k8s.io/") &&
            !resource.starts_with("apiregistration.k8s.io/");
   }
+  std::string RootAndResource() const { return root + resource; }
   // The key of the CustomResourceDefinition. REQUIRES: is_custom()
   std::string Definition() const;
 };

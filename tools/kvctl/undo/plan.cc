@@ -139,6 +139,9 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
   }
   if (absl::Status adapted = AdaptToKubernetes(live, selection, options, plan); !adapted.ok()) return adapted;
   if (options.exact) AddDeletions(live, std::move(later), plan);
+  for (Item& item : plan.items) {
+    if (item.is_object && item.changes()) item.resource = live.PlaceOf(item.key).RootAndResource();
+  }
   return plan;
 }
 

@@ -17,6 +17,10 @@
 
 namespace kvd::ctl::undo {
 
+// Of a transaction, for the default of --max-txn-ops. A nested transaction takes one of the 128 operations. Do not nest further to
+// fit more keys: a limit of the size counts all that a transaction adds, but nothing that it frees.
+inline constexpr size_t kMostBatchKeys = 127;
+
 enum class Action {
   kCreate,
   kOverwrite,
@@ -55,6 +59,7 @@ struct Item {
   std::string merged = {};  // is written in place of the value of `put`, unless it is empty
   int64_t revision_written = 0;
   bool begins_family = true;  // false: it should be in one transaction with the item before it
+  std::string resource = {};  // of an object, with the root of its control plane
   std::string note = {};
 
   absl::StatusOr<std::string> Value() const { return merged.empty() ? put.Value() : merged; }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,10 +23,7 @@ using etcdserverpb::TxnRequest;
 using etcdserverpb::TxnResponse;
 using Batch = absl::Span<Item* const>;
 
-// For the defaults of --max-txn-ops and --max-request-bytes. A nested transaction takes one of the 128 operations.
-// Do not nest further to fit more keys. A client of Kubernetes that loses its watch within a revision misses the rest of that
-// revision, and a limit of the size counts all that a transaction adds, but nothing that it frees.
-constexpr size_t kMostBatchKeys = 127;
+// For the default of --max-request-bytes.
 constexpr size_t kMostBatchBytes = 1 << 20;
 // For the framing of a transaction, and the header with the name of the user.
 constexpr size_t kRequestSpareBytes = 1024;
@@ -49,7 +47,9 @@ size_t BytesOfItem(const Item& item) {
 // Cuts the items that are written into transactions, and makes these smaller when a member refuses their size.
 class Batches {
  public:
-  explicit Batches(Plan& plan) {
+  enum class Purpose : uint8_t { kCheck, kWrite };
+
+  Batches(Plan& plan, Purpose purpose) : purpose_(purpose) {
     for (Item& item : plan.items) {
       if (item.changes()) items_.push_back(&item);
     }
@@ -74,12 +74,20 @@ class Batches {
 
  private:
   // Ends with a whole family if it can. Deletions are not mixed with puts, which a limit may refuse.
+  //
+  // No two families in it have the same resource. The API server ends a watch that cannot keep up, even within a revision. Its
+  // client goes on after the last revision that it has seen, and so never learns of the other objects of that revision.
   Batch Next(size_t begin) const {
     size_t end = begin + 1;
+    size_t family = 0;
+    std::map<std::string_view, size_t> family_of = {{items_[begin]->resource, family}};
     for (size_t bytes = BytesOfItem(*items_[begin]); end < items_.size() && end - begin < most_keys_; ++end) {
       bytes += BytesOfItem(*items_[end]);
       if (bytes > most_bytes_ || items_[end]->writes() != items_[begin]->writes()) break;
       if (items_[end]->is_late != items_[begin]->is_late) break;
+      if (items_[end]->begins_family) ++family;
+      if (purpose_ == Purpose::kCheck || items_[end]->resource.empty()) continue;
+      if (family_of.try_emplace(items_[end]->resource, family).first->second != family) break;
     }
     size_t family_end = end;
     while (family_end > begin && family_end < items_.size() && !items_[family_end]->begins_family)
@@ -97,6 +105,7 @@ class Batches {
     most_bytes_ = bytes / 2;
   }
 
+  const Purpose purpose_;
   std::vector<Item*> items_;
   size_t most_keys_ = kMostBatchKeys;
   size_t most_bytes_ = kMostBatchBytes;
@@ -238,7 +247,7 @@ absl::Status CheckPermissions(const LiveCluster& cluster, Plan& plan) {
     TxnResponse response;
     return SendTxn(cluster.client(), request, &response);
   };
-  absl::Status sent = Batches(plan).SendAll(send, [](Item&) {});
+  absl::Status sent = Batches(plan, Batches::Purpose::kCheck).SendAll(send, [](Item&) {});
   if (!absl::IsPermissionDenied(sent)) return sent;
   return absl::PermissionDeniedError(base::StrCat(
       sent.message(),
@@ -270,7 +279,7 @@ absl::Status WritePlan(const LiveCluster& cluster, const PlanOptions& options, P
     if (written.ok()) on_progress(batch.size(), bytes);
     return written;
   };
-  return Batches(plan).SendAll(send, [](Item& item) {
+  return Batches(plan, Batches::Purpose::kWrite).SendAll(send, [](Item& item) {
     item.action = Action::kTooLarge;
     item.note = base::StrCat("fits with --max-request-bytes=", BytesOfItem(item) + kRequestSpareBytes);
   });
