@@ -17,10 +17,13 @@ constexpr int kUrgency = 10;
 
 // Whether other clients may be waiting for memory. Events and huge responses leave the shares of calls their room. But
 // beyond half of the budget they stop the watchers that are behind (MemoryWatch), and later other huge responses. The
-// client's own charge is left out, because one that pauses within a huge response may be the only client.
-bool IsNeededByOthers(const base::MemoryCharge& own) {
+// client's own charge is left out, because one that pauses within a huge response may be the only client. It
+// counts once an answer has been refused during that pause.
+bool IsNeededByOthers(const base::MemoryCharge& own, uint64_t refused_before) {
   const base::MemoryBudget& budget = own.budget();
-  return budget.IsUrgent() || budget.IsShort() || budget.used() > budget.limit() / 2 + own.charged();
+  const size_t left_out =
+      budget.refusals(base::MemoryBudget::Refusal::kAnswer) == refused_before ? own.charged() : 0;
+  return budget.IsUrgent() || budget.IsShort() || budget.used() > budget.limit() / 2 + left_out;
 }
 
 }  // namespace
@@ -98,6 +101,7 @@ bool ConnectionMemory::IsWatched(const ConnectionLoad& load) const {
 void ConnectionMemory::BeginInterval(const ConnectionLoad& load) {
   begun_ = connection_.thread().Now();
   taken_ = load.taken;
+  refused_ = budget().refusals(base::MemoryBudget::Refusal::kAnswer);
   due_ = load.waiting < kLittleBytes ? 0 : std::min(load.waiting, kTakenBytes);
 }
 
@@ -109,7 +113,7 @@ void ConnectionMemory::OnTimer() {
   const base::Nanos stall_limit = connection_.config().options.stall_limit / (urgent ? kUrgency : 1);
   if (load.waiting < kLittleBytes || load.taken - taken_ >= due_) {
     BeginInterval(load);
-  } else if (now - begun_ >= stall_limit && IsNeededByOthers(charge_)) {
+  } else if (now - begun_ >= stall_limit && IsNeededByOthers(charge_, refused_)) {
     budget().Refuse(base::MemoryBudget::Refusal::kConnection);
     return connection_.Close();
   }

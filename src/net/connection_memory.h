@@ -95,6 +95,7 @@ class ConnectionMemory final : private WheelTimer {
   base::Nanos begun_{0};
   uint64_t taken_ = 0;
   uint64_t due_ = 0;
+  uint64_t refused_ = 0;  // the answers that the budget had refused when the interval began
 };
 
 // A response of `bytes` as the budget counts it.

@@ -424,6 +424,15 @@ TEST_F(Memory, OnlyClientPausesWithinAHugeResponse_StaysConnected) {
   EXPECT_EQ(client.Finish(1), 1u);
 }
 
+TEST_F(Memory, ClientStallsWithinAHugeResponse_ClosedOnceAnotherIsRefused) {
+  Start();
+  Http2Client stalled(*server_);
+  stalled.Call(1, "/test.Echo/Sized", std::to_string(40 * kMiB));
+  ASSERT_TRUE(Becomes([&] { return budget_.used() > budget_.limit() / 2; }));
+  EXPECT_TRUE(Becomes([&] { return !budget_.RefuseAnswer(20 * kMiB, false); }));
+  EXPECT_EQ(budget_.refusals(Refusal::kConnection), 1u);
+}
+
 TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes_AndKeepsThem) {
   Start();
   Http2Client client(*server_);
