@@ -54,6 +54,13 @@ class Scene:
         assert done.returncode == code and says in done.stdout + done.stderr, done
         return {entry["key"].removeprefix(ROOT): entry["action"] for entry in json.loads(done.stdout or "{}").get("keys", [])}
 
+    def revisions(self, then, now, *flags):
+        """key -> the revision in which the undo has changed it"""
+        self.change(then, now)
+        self.revision, earlier = self.keys.revision() + 1, self.revision
+        self.undo("--controllers-restarted", f"--to-revision={earlier}", *flags)
+        return {change["key"].removeprefix(ROOT): change["revision"] for change in self.history(ROOT, "--prefix")}
+
     def history(self, *flags):
         return json.loads(self.cluster.kvctl("history", "-w", "json", f"--rev={self.revision}", *flags).stdout)
 
@@ -140,12 +147,7 @@ def families(scene):
 
 
 def transactions(scene):
-    def revisions(then, now, *flags):
-        """key -> the revision in which the undo has changed it"""
-        scene.change(then, now)
-        scene.revision, earlier = scene.keys.revision() + 1, scene.revision
-        scene.undo("--controllers-restarted", f"--to-revision={earlier}", *flags)
-        return {change["key"].removeprefix(ROOT): change["revision"] for change in scene.history(ROOT, "--prefix")}
+    revisions = scene.revisions
 
     def three(resource, value):
         return {f"{resource}/a/{n}": value(str(n)) for n in range(3)}
@@ -179,6 +181,57 @@ def transactions(scene):
     testing.step("objects of one resource get their own revisions, unless they must come with their owner")
 
 
+def volumes(scene):
+    disk, old, new = "persistentvolumes/v", "persistentvolumeclaims/a/old", "persistentvolumeclaims/a/new"
+
+    def claim(name, **more):
+        return {f"persistentvolumeclaims/a/{name}": protobuf_object("PersistentVolumeClaim", "a", name, **more)}
+
+    def volume(holder, policy="Delete", name="v"):
+        reference = field(4, field(2, "a") + field(3, holder)) if holder else b""
+        spec = field(2, reference + field(5, policy))
+        return {f"persistentvolumes/{name}": protobuf_object("PersistentVolume", "", name, spec)}
+
+    def refused(says, *flags, prefix=""):
+        before = scene.keys.revision()
+        scene.undo("--exact", "--dry-run", *flags, prefix=prefix, says=says)
+        scene.undo("--exact", "--controllers-restarted", *flags, prefix=prefix, code=1, says=says)
+        assert scene.keys.revision() == before
+
+    bound, rebound = claim("old") | volume("old"), claim("new") | volume("new")
+    later = claim("later") | volume("later", name="later")
+    written = scene.revisions(bound, rebound | later, "--exact")
+    assert written[disk] == written[old] == written[new], written
+    assert written["persistentvolumes/later"] <= written["persistentvolumeclaims/a/later"] < written[disk], written
+    written = scene.revisions(volume("", "Retain"), rebound, "--exact")
+    assert written[disk] == written[new], written
+    written = scene.revisions(bound, claim("old", uid="other") | volume("old", "Recycle"), "--exact")
+    assert written[disk] == written[old], written
+    written = scene.revisions(bound, claim("new") | volume("new", "Retain"), "--exact")
+    assert written[new] < written[old] <= written[disk], written
+    encrypted = dict.fromkeys(bound, sealed("key"))
+    assert scene.revisions(encrypted, encrypted | dict.fromkeys(later, sealed("key")), "--exact").keys() == later.keys()
+
+    owner = ("apps/v1", "StatefulSet", "db")
+    database = {"statefulsets/a/db": protobuf_object("StatefulSet", "a", "db", api="apps/v1")}
+    many = [{key: value for n in range(43) for key, value in (claim(f"{age}{n}") | volume(f"{age}{n}", name=str(n))).items()}
+            for age in ("old", "new")]
+    for then, now, says in ((volume(""), rebound, "bound to its deleted claim again"),
+                            (bound, rebound | claim("new", owner=owner) | database, "its claim has an owner"),
+                            (bound, bound | claim("old", owner=owner) | database, "its claim may lose its owner"),
+                            (bound | claim("old", owner=owner) | database, rebound, "must wait for an owner"),
+                            (encrypted, dict.fromkeys(rebound, sealed("key", "other")), "it is encrypted"),
+                            (encrypted, encrypted | {old: sealed("key", "adopted")} | database, "it is encrypted"),
+                            (*many, "too many volumes")):
+        scene.change(then, now)
+        refused(says)
+        scene.undo("--exact", "--controllers-stopped")
+        assert all(scene.keys.values(ROOT + key) for key in then.keys() & bound.keys())
+    scene.change(bound, bound | later)
+    refused("Give it the policy Retain", "--controllers-stopped", prefix="persistentvolumeclaims/")
+    testing.step("a volume is reset together with the end of its claim, or the controllers must be stopped")
+
+
 def deleted_again(scene):
     key, value = ROOT + "configmaps/a/b", protobuf_object("ConfigMap", "a", "b")
     for collect in (lambda: scene.keys.delete(key), lambda: (scene.keys.delete(key), scene.keys.put(key, value)),
@@ -205,7 +258,7 @@ def main():
     args = testing.arguments(__doc__)
     with Scratch() as archive, Cluster(args.implementation, 1, [f"--backup-to=file://{archive}",
                                                                 "--backup-sync-interval=1s"]) as cluster:
-        for check in (left_out, unreadable, overwritten, families, transactions, deleted_again):
+        for check in (left_out, unreadable, overwritten, families, transactions, volumes, deleted_again):
             check(Scene(cluster))
         filters(Scene(cluster), f"--from={archive}")
 

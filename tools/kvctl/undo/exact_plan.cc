@@ -10,6 +10,7 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "common/kubernetes/lease_keys.h"
+#include "common/kubernetes/object.h"
 #include "output/tree.h"
 #include "undo/object_rules.h"
 #include "undo/plan_writer.h"
@@ -33,9 +34,159 @@ void WarnOfLostClaims(const LiveObjects& live, Plan& plan) {
   if (lost == 0) return;
   plan.warnings.push_back(base::StrCat("PersistentVolumeClaims that are deleted or replaced: ", lost,
                                        ". A volume that was created after that state is deleted first, so "
-                                       "its disk stays. Kubernetes may erase an "
-                                       "older volume with the policy Delete"));
+                                       "its disk stays, and you must delete that disk yourself"));
 }
+
+// Without children if the value is unreadable.
+Node Decoded(std::string_view value) {
+  return k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
+}
+
+bool IsRetained(const Node& volume) {
+  return volume["spec"]["persistentVolumeReclaimPolicy"].text == "Retain";
+}
+
+// Whether the garbage collector may delete the claim at a time that the undo does not choose.
+bool MayHaveOwner(const Node& claim) {
+  return claim.children.empty() || !claim["metadata"]["ownerReferences"].children.empty();
+}
+
+// The volume controller first marks a volume as Released, and that update conflicts if the volume has been reset. Before it takes a
+// claim for missing, it asks the API server. So one transaction with the volume, its present claim and its earlier claim is safe.
+class VolumeGuard {
+ public:
+  VolumeGuard(LiveObjects& live, const PlanOptions& options, Plan& plan)
+      : live_(live), options_(options), plan_(plan) {
+    for (Item& item : plan.items) {
+      if (!item.is_object) continue;
+      items_.emplace(item.key, &item);
+      if (!item.changes() || (item.writes() && !item.was_deleted && !item.is_replaced)) continue;
+      const Place place = live.PlaceOf(item.key);
+      if (place.is_custom() || place.resource == "statefulsets") lose_owners_.insert(NamespaceKeyOf(place));
+    }
+  }
+
+  absl::Status Run(const LiveCluster& cluster) {
+    std::set<std::string> roots;
+    for (const auto& [key, item] : items_) {
+      const Place place = live_.PlaceOf(key);
+      if (place.resource != "persistentvolumeclaims" || !item->changes() || item->revision_now == 0) continue;
+      if (!live_.HasApiServer(place) || !MayEnd(*item, place)) continue;
+      ending_.insert(key);
+      keeps_ending_claim_ |= item->writes() && !item->was_deleted;
+      roots.insert(place.root);
+    }
+    for (const std::string& root : roots) {
+      const std::string volumes = root + "persistentvolumes/";
+      const absl::Status read =
+          cluster.Read(Selection::Prefix(volumes), 0, [&](const Change& now) { Protect(root, now); });
+      if (absl::IsPermissionDenied(read)) {
+        DemandStop(volumes, "the user may not read the volumes");
+      } else {
+        status_.Update(read);
+      }
+    }
+    status_.Update(live_.status());
+    return status_;
+  }
+
+ private:
+  Item* Find(std::string_view key) const {
+    const auto item = items_.find(key);
+    return item == items_.end() ? nullptr : item->second;
+  }
+
+  Node Now(const std::string& key) { return Decoded(live_.Get(key).value_or(mvccpb::KeyValue()).value()); }
+
+  Node Earlier(const Item& item) {
+    const absl::StatusOr<std::string> value = item.Value();
+    status_.Update(value.status());
+    return Decoded(value.value_or(""));
+  }
+
+  static std::string ClaimKeyOf(const std::string& root, const Node& volume) {
+    const Node& claim = volume["spec"]["claimRef"];
+    return base::StrCat(root, "persistentvolumeclaims/", claim["namespace"].text, "/", claim["name"].text);
+  }
+
+  // Whether the plan ends the claim in the cluster, or an owner that the claim has now.
+  bool MayEnd(const Item& claim, const Place& place) {
+    const auto ends = [](const Item* item) {
+      return item != nullptr && (item->action == Action::kDelete || (item->writes() && item->is_replaced));
+    };
+    if (ends(&claim)) return true;
+    const Node now = Now(claim.key);
+    if (now.children.empty() || Earlier(claim).children.empty())
+      return claim.was_deleted || lose_owners_.contains(NamespaceKeyOf(place));
+    const std::vector<Node> earlier = Earlier(claim)["metadata"]["ownerReferences"].children;
+    return std::ranges::any_of(now["metadata"]["ownerReferences"].children, [&](const Node& owner) {
+      if (std::ranges::any_of(earlier, [&](const Node& old) { return old["uid"] == owner["uid"]; }))
+        return false;
+      return std::ranges::any_of(live_.OwnerKeys(place, owner), [&](const std::string& key) {
+        const Item* const item = Find(key);
+        return ends(item) || (item != nullptr && item->writes() && item->was_deleted);
+      });
+    });
+  }
+
+  void Protect(const std::string& root, const Change& stored) {
+    Item* const volume = Find(stored.key);
+    if (volume != nullptr && volume->action == Action::kDelete) return;  // it goes before its claim
+    const Node now = Decoded(stored.value);
+    if (now.children.empty()) {
+      // One that has not changed has no later claim.
+      if (volume == nullptr || volume->action != Action::kEqual || keeps_ending_claim_)
+        DemandStop(stored.key, "it is encrypted or unreadable");
+      return;
+    }
+    const std::string holder = ClaimKeyOf(root, now);
+    if (!ending_.contains(holder)) return;
+    if (volume == nullptr || !volume->changes()) {
+      if (IsRetained(now)) return;
+      if (volume != nullptr && volume->action == Action::kEqual)
+        return DemandStop(stored.key, "its claim may lose its owner");
+      plan_.refusal =
+          base::StrCat("Kubernetes would erase the volume ", Printable(stored.key),
+                       ", because the plan ends its claim, but does not reset it. Give it the policy Retain");
+      return;
+    }
+    const Node earlier = Earlier(*volume);
+    // A controller that has not yet seen the end of the claim binds the volume to it again.
+    if (!IsRetained(earlier) && earlier["spec"]["claimRef"]["name"].text.empty())
+      return DemandStop(stored.key, "it could be bound to its deleted claim again");
+    if (IsRetained(now)) return;
+    if (MayHaveOwner(Now(holder))) return DemandStop(stored.key, "its claim has an owner, or is unreadable");
+    for (Item* item : {volume, Find(holder), Find(ClaimKeyOf(root, earlier))}) {
+      if (item == nullptr || !item->changes() || item->is_joint) continue;
+      if (item != volume && item->writes()) {
+        const Item* const space = Find(NamespaceKeyOf(live_.PlaceOf(item->key)));
+        if (MayHaveOwner(Earlier(*item)) || (space != nullptr && space->is_being_deleted))
+          DemandStop(stored.key, "its earlier claim must wait for an owner or a namespace");
+      }
+      item->is_joint = !options_.controllers_stopped;
+      if (++joint_ > kMostBatchKeys)
+        DemandStop(stored.key, "too many volumes change their claims for one transaction");
+    }
+  }
+
+  void DemandStop(std::string_view volume, std::string_view why) {
+    if (options_.controllers_stopped || !plan_.refusal.empty()) return;
+    plan_.refusal =
+        base::StrCat("Kubernetes could erase the disk of ", Printable(volume), " during the undo: ", why,
+                     ". Stop kube-controller-manager on each node until the undo is complete, and add "
+                     "--controllers-stopped");
+  }
+
+  LiveObjects& live_;
+  const PlanOptions& options_;
+  Plan& plan_;
+  std::map<std::string_view, Item*> items_;
+  std::set<std::string> lose_owners_;  // the keys of namespaces in which the usual owners of claims may end
+  std::set<std::string_view> ending_;  // claims
+  bool keeps_ending_claim_ = false;    // one of them may only lose its owner
+  size_t joint_ = 0;
+  absl::Status status_;
+};
 
 }  // namespace
 
@@ -79,6 +230,17 @@ void AddDeletions(const LiveObjects& live, std::vector<Item> later, Plan& plan) 
                         [](const Item& item) { return item.action == Action::kDelete; });
   std::stable_partition(plan.items.begin(), plan.items.end(), [](const Item& item) { return !item.is_late; });
   WarnOfLostClaims(live, plan);
+}
+
+absl::Status ProtectVolumes(const LiveCluster& cluster, LiveObjects& live, const PlanOptions& options,
+                            Plan& plan) {
+  absl::Status read = VolumeGuard(live, options, plan).Run(cluster);
+  // The joint items include puts, so they follow the other deletions.
+  const auto rest = std::stable_partition(plan.items.begin(), plan.items.end(), [](const Item& item) {
+    return item.action == Action::kDelete && !item.is_joint;
+  });
+  std::stable_partition(rest, plan.items.end(), [](const Item& item) { return item.is_joint; });
+  return read;
 }
 
 absl::Status DeleteOrphans(const LiveCluster& cluster, const Selection& selection, const PlanOptions& options,

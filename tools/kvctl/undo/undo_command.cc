@@ -68,6 +68,8 @@ class UndoCommand final : public Command {
                      "addressTaken, ownerMissing, replaced, unmergeable");
     flags.Bool("controllers-restarted", &restarted_,
                "kube-controller-manager has been restarted since the deletion");
+    flags.Bool("controllers-stopped", &options_.controllers_stopped,
+               "no kube-controller-manager runs until the undo is complete");
     flags.Duration("settle", &settle_,
                    "watch written Kubernetes objects until none has changed for this time");
     flags.Bool("dry-run", &dry_run_, "show the plan with all its keys, and change nothing");
@@ -186,6 +188,7 @@ class UndoCommand final : public Command {
         return Fail(kExitBadArgs, "--force takes the reasons that a plan names, not " + Printable(name));
       options_.forced.insert(*action);
     }
+    restarted_ |= options_.controllers_stopped;
     if (settle_ < absl::ZeroDuration()) return Fail(kExitBadArgs, "--settle must not be negative");
     if (format != "simple" && format != "json") {
       return Fail(kExitBadFeature, base::StrCat("undo has no output format \"", format, "\""));
@@ -223,6 +226,7 @@ class UndoCommand final : public Command {
       plan.warnings.emplace_back(
           "this deletion has been undone before. For a later loss, take --to-revision from `kvctl history "
           "--kind delete`");
+    if (dry_run_ && !plan.refusal.empty()) plan.warnings.push_back(plan.refusal);
     if (plan.collectable > 0 && !restarted_) {
       plan.warnings.push_back(base::StrCat("the garbage collector remembers deleted owners, and may delete ",
                                            plan.collectable, " of these objects again. ", kRestartStep,
@@ -331,6 +335,7 @@ class UndoCommand final : public Command {
     const absl::Status allowed = options_.exact ? CheckPermissions(cluster, source_.context().selection)
                                                 : CheckPermissions(cluster, plan);
     if (!allowed.ok()) return ExitOf(allowed);
+    if (!plan.refusal.empty()) return Fail(kExitError, "nothing was written: " + plan.refusal);
     if (!plan.collectable_claim.empty() && !restarted_) {
       return Fail(
           kExitError,
