@@ -223,7 +223,8 @@ absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const ar
   if (!request.voters && is_own && HasPointInTime(wanted))
     AddLaterMembers(from, wanted.timeline, scratch, request, *ancestry);
   const absl::StatusOr<MemberState> state = RecoverForMember(planner, *awaiting, request.given_raise, [&] {
-    const QuietReplay quiet(request.member, base::LogLevel::kWarn);
+    // A restore in the manner of etcdutl logs all that it does.
+    const QuietReplay quiet(request.member, request.voters ? base::LogLevel::kInfo : base::LogLevel::kWarn);
     base::ThreadExecutor apply("apply"), background("background");
     return Recover(planner, wanted,
                    {.compare = !request.skip_hash_check, .max_learners = request.member.max_learners},
