@@ -224,7 +224,8 @@ absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const ar
     AddLaterMembers(from, wanted.timeline, scratch, request, *ancestry);
   const absl::StatusOr<MemberState> state = RecoverForMember(planner, *awaiting, request.given_raise, [&] {
     // A restore in the manner of etcdutl logs all that it does.
-    const QuietReplay quiet(request.member, request.voters ? base::LogLevel::kInfo : base::LogLevel::kWarn);
+    const bool is_recovery = !request.voters && !request.is_copy;
+    const QuietReplay quiet(request.member, is_recovery ? base::LogLevel::kWarn : base::LogLevel::kInfo);
     base::ThreadExecutor apply("apply"), background("background");
     return Recover(planner, wanted,
                    {.compare = !request.skip_hash_check, .max_learners = request.member.max_learners},
