@@ -227,6 +227,10 @@ def volumes(scene):
         refused(says)
         scene.undo("--exact", "--controllers-stopped")
         assert all(scene.keys.values(ROOT + key) for key in then.keys() & bound.keys())
+    scene.change(bound | {old: sealed("old")}, volume("old", "Retain") | {"secrets/a/b": sealed("new")})
+    assert scene.undo("--exact", code=1, says="its claim is left out")[disk] == "undecodable"
+    forced = scene.undo("--exact", "--force=undecodable", "--controllers-restarted")
+    assert forced.items() >= {disk: "overwrite", old: "create"}.items()
     scene.change(bound, bound | later)
     refused("Give it the policy Retain", "--controllers-stopped", prefix="persistentvolumeclaims/")
     testing.step("a volume is reset together with the end of its claim, or the controllers must be stopped")

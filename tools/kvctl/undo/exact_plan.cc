@@ -70,6 +70,7 @@ class VolumeGuard {
     std::set<std::string> roots;
     for (const auto& [key, item] : items_) {
       const Place place = live_.PlaceOf(key);
+      if (place.resource == "persistentvolumes" && item->writes()) LeaveOutWithClaim(place.root, *item);
       if (place.resource != "persistentvolumeclaims" || !item->changes() || item->revision_now == 0) continue;
       if (!live_.HasApiServer(place) || !MayEnd(*item, place)) continue;
       ending_.insert(key);
@@ -107,6 +108,15 @@ class VolumeGuard {
   static std::string ClaimKeyOf(const std::string& root, const Node& volume) {
     const Node& claim = volume["spec"]["claimRef"];
     return base::StrCat(root, "persistentvolumeclaims/", claim["namespace"].text, "/", claim["name"].text);
+  }
+
+  // Kubernetes would erase a volume that comes back without its claim.
+  void LeaveOutWithClaim(const std::string& root, Item& volume) {
+    const Node earlier = Earlier(volume);
+    const Item* const claim = Find(ClaimKeyOf(root, earlier));
+    if (IsRetained(earlier) || claim == nullptr || claim->action != Action::kUndecodable) return;
+    if (claim->revision_now == 0 || claim->was_deleted)
+      LeaveOut(options_, Action::kUndecodable, "its claim is left out, so Kubernetes would erase it", volume);
   }
 
   // Whether the plan ends the claim in the cluster, or an owner that the claim has now.
