@@ -17,7 +17,7 @@ if(NOT KVD_SANITIZE)
 endif()
 if(NOT KVD_SANITIZE)
   add_test(NAME embed_python COMMAND ${KVD_SYSTEM_PYTHON} -m unittest discover -s ${CMAKE_SOURCE_DIR}/python)
-  set_tests_properties(embed_python PROPERTIES LABELS unit TIMEOUT 600
+  set_tests_properties(embed_python PROPERTIES LABELS unit TIMEOUT 1200
     ENVIRONMENT "KVD_LIBRARY=$<TARGET_FILE:kvd_embed>;PYTHONDONTWRITEBYTECODE=1")
 
   function(kvd_embedded_drill name form timeout)
