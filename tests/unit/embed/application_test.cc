@@ -1,4 +1,7 @@
 // Shared stores, joining and leaving, in C++. python/test_applications.py has the cases with several processes.
+#include <latch>
+#include <thread>
+
 #include "support.h"
 
 namespace embed_test {
@@ -20,6 +23,33 @@ TEST(SharedStore, TheLastOneThatIsOpenServes) {
     EXPECT_TRUE(claim->is_held());
     member->Stop();
   }
+}
+
+// Callers take turns with the connection's own thread in reading the socket. ThreadSanitizer runs this too.
+TEST(SharedStore, ThreadsOnOneConnection_ReadTheirOwnWritesAcrossAHandover) {
+  const Directory directory;
+  const auto start = [&] {
+    return Must(kvd::Member::Start({.data_dir = directory / "data", .sync = false, .shared = true}));
+  };
+  const auto server = start(), user = start();
+  kvd::Client& client = user->client();
+  const auto claim = Must(client.Acquire("door"));  // its keep-alives are a stream on the same connection
+  constexpr int kThreads = 4, kRounds = 20;
+  std::latch half_way(kThreads);
+  const auto work = [&](const std::string& key) {
+    for (int round = 0; round < kRounds; ++round) {
+      if (round == kRounds / 2) half_way.count_down();
+      const std::string value = std::to_string(round);
+      EXPECT_TRUE(client.Put(key, value, 0, kPatient).ok());
+      const auto found =
+          round % 2 == 0 ? client.Get(key, 0, kPatient) : client.async().Get(key, 0, kPatient).Get();
+      EXPECT_TRUE(found.ok() && found->has_value() && (*found)->value == value) << key << " " << round;
+    }
+  };
+  std::vector<std::jthread> threads(kThreads);
+  for (size_t i = 0; i < threads.size(); ++i) threads[i] = std::jthread(work, "k" + std::to_string(i));
+  half_way.wait();
+  server->Stop();
 }
 
 TEST(Result, Temporary_OutlivesALoopOverItsValue) {
