@@ -10,7 +10,6 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "common/kubernetes/lease_keys.h"
-#include "common/kubernetes/object.h"
 #include "output/tree.h"
 #include "undo/object_rules.h"
 #include "undo/plan_writer.h"
@@ -35,11 +34,6 @@ void WarnOfLostClaims(const LiveObjects& live, Plan& plan) {
   plan.warnings.push_back(base::StrCat("PersistentVolumeClaims that are deleted or replaced: ", lost,
                                        ". A volume that was created after that state is deleted first, so "
                                        "its disk stays, and you must delete that disk yourself"));
-}
-
-// Without children if the value is unreadable.
-Node Decoded(std::string_view value) {
-  return k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
 }
 
 bool IsRetained(const Node& volume) {
@@ -97,12 +91,14 @@ class VolumeGuard {
     return item == items_.end() ? nullptr : item->second;
   }
 
-  Node Now(const std::string& key) { return Decoded(live_.Get(key).value_or(mvccpb::KeyValue()).value()); }
+  Node Now(const std::string& key) {
+    return DecodeOrEmpty(live_.Get(key).value_or(mvccpb::KeyValue()).value());
+  }
 
   Node Earlier(const Item& item) {
     const absl::StatusOr<std::string> value = item.Value();
     status_.Update(value.status());
-    return Decoded(value.value_or(""));
+    return DecodeOrEmpty(value.value_or(""));
   }
 
   static std::string ClaimKeyOf(const std::string& root, const Node& volume) {
@@ -142,7 +138,7 @@ class VolumeGuard {
   void Protect(const std::string& root, const Change& stored) {
     Item* const volume = Find(stored.key);
     if (volume != nullptr && volume->action == Action::kDelete) return;  // it goes before its claim
-    const Node now = Decoded(stored.value);
+    const Node now = DecodeOrEmpty(stored.value);
     if (now.children.empty()) {
       // One that has not changed has no later claim.
       if (volume == nullptr || volume->action != Action::kEqual || keeps_ending_claim_)

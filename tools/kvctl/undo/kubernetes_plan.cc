@@ -63,10 +63,6 @@ bool IsSpare(const Place& place, const Node& object) {
          (place.resource == "replicasets" && (replicas.empty() || replicas == "0"));
 }
 
-Node DecodeOrEmpty(std::string_view value) {
-  return k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
-}
-
 class KubernetesPlanner {
  public:
   KubernetesPlanner(LiveObjects& live, const Selection& selection, const PlanOptions& options, Plan& plan)

@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "common/kubernetes/encodings.h"
 #include "common/kubernetes/lease_keys.h"
+#include "common/kubernetes/object.h"
 
 namespace kvd::ctl::undo {
 namespace {
@@ -26,6 +27,10 @@ bool LacksVersion(const Node& definition, const std::string& api) {
 }
 
 }  // namespace
+
+Node DecodeOrEmpty(std::string_view value) {
+  return k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
+}
 
 bool IsRewrittenAllTheTime(std::string_view key, const Place& place) {
   return place.resource == "events" || k8s::IsLeaseKey(key, place.root);

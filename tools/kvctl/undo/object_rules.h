@@ -8,6 +8,9 @@
 
 namespace kvd::ctl::undo {
 
+// The whole object, or a node without children if the value is unreadable.
+Node DecodeOrEmpty(std::string_view value);
+
 // Whether the key is an event or a Lease. A running control plane never stops writing these.
 bool IsRewrittenAllTheTime(std::string_view key, const Place& place);
 
