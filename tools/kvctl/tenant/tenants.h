@@ -5,7 +5,7 @@
 // deletes it last, and each of them can be repeated after an interruption.
 //
 // Certificates outlive their tenant. So `tenant remove` leaves a user NAME without a role, and `tenant add` takes no such user
-// unless it is told to. The user is made anew, which ends its password and its logins.
+// without --adopt. `tenant remove` deletes the user and adds it again, which ends its password and its logins.
 //
 // Thread-safety: values, and functions of their arguments; those with a client block.
 #pragma once
