@@ -183,7 +183,7 @@ spec:
           name: kvd-tmp
       containers:
         - name: kvd
-          image: "kvd:0.8.0"
+          image: "kvd:0.9.0"
           imagePullPolicy: IfNotPresent
           command: [etcd]
           env:

@@ -19,7 +19,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: kvd:0.8.0
+      image: kvd:0.9.0
       imagePullPolicy: IfNotPresent
       command:
         - etcd

@@ -68,7 +68,7 @@ typedef struct kvd_session kvd_session;
 typedef struct kvd_claim kvd_claim;
 typedef struct kvd_observer kvd_observer;
 
-/* The version of the library that is loaded: "0.8.0". */
+/* The version of the library that is loaded: "0.9.0". */
 KVD_C_API const char* kvd_version(void);
 
 /* --- Ranges of keys --- */

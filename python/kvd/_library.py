@@ -6,7 +6,7 @@ import os
 from ctypes import CFUNCTYPE, POINTER, Structure, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from typing import Any
 
-VERSION = "0.8.0"
+VERSION = "0.9.0"
 _MINOR = VERSION.rpartition(".")[0]
 _SONAME = "libkvd.so.0.8"  # as in cmake/KvdLibrary.cmake
 
