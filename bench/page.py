@@ -154,7 +154,7 @@ def pages(root: pathlib.Path) -> dict[pathlib.Path, str]:
         name = placeholder[1]
         if name not in ROWS:
             return others[name].partition("\n")[2].strip()
-        if name not in scenarios:  # the first result of a new version removes those of the version before
+        if name not in scenarios:  # the first result of a new version removes the README's other scenarios
             return "This scenario has not been measured on this version yet."
         one = scenarios[name]
         origin = textwrap.fill(f"Measured on {one.machine}, with the programs of {one.build}; {one.extent}.", 128)

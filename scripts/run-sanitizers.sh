@@ -8,10 +8,15 @@ cd "$(dirname "$0")/.."
 # Instrumented programs need more CPU time, so fewer tests run side by side.
 export SLOTS=${SLOTS:-$((2 * $(nproc)))}
 
+# They take other ways through code that the tests `ui`, `latest_recovery`, `failover` and those of the commands run too.
+repetitions='^conformance_(ui_|first_programs|recovery_pairs|random_meetings|meetings|stale_machines|coming_back|.*_guides?(_|$))'
+
 status=0
 for preset in "$@"; do
   case $preset in
-    asan-ubsan) targets=(all) tests=(-LE 'long|lint|build|planted|unsanitized') planted=(heap-use-after-free 'signed integer overflow') ;;
+    asan-ubsan)
+      targets=(all) tests=(-LE 'long|lint|build|planted|unsanitized' -E "$repetitions")
+      planted=(heap-use-after-free 'signed integer overflow') ;;
     tsan) targets=(thread_tests member_thread_tests) tests=(-L 'threads|members') planted=('data race') ;;
     *) echo "usage: $0 [asan-ubsan] [tsan]" >&2; exit 2 ;;
   esac

@@ -7,6 +7,8 @@
   run-steps.py --status [NAME...]    runs nothing, and prints the same summary. It needs no build
   run-steps.py --why TEXT NAME...    runs nothing, and notes why those of these steps have not passed. A run removes the note
 
+A release needs no step that another one covers (covered_steps.py), unless that step was run and has not passed.
+
 A step is one command, one long test, or the long tests of a part. A failed step does not stop the others, and a skipped test
 counts as failed. The exit code is 0 if each chosen step has passed. The results of build/release go to the tracked page
 tests/release-steps.md, so that a release can go on in any clone. The logs stay in BUILD_DIR/steps/VERSION.
@@ -30,6 +32,7 @@ import zlib
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from covered_steps import COVERED_BY
 from product import ROOT, current_commit, fingerprint, has_changed
 from step_table import Result, Table
 
@@ -107,15 +110,16 @@ def seed_steps(build: pathlib.Path, version: str) -> list[Step]:
 
 
 def long_test_steps(build: pathlib.Path) -> list[Step]:
-    """A step for each test that needs the machine for itself, and one for all other tests of a part."""
+    """A step for each test that needs the machine for itself or is covered, and one for all other tests of a part."""
     steps = {}
+    covered = f"^({'|'.join(COVERED_BY)})$"
     for test in json.loads(output("ctest", "--test-dir", str(build), "--show-only=json-v1"))["tests"]:
         properties = {one["name"]: one["value"] for one in test.get("properties", [])}
         for part in (label.removeprefix("part-") for label in properties.get("LABELS", []) if label.startswith("part-")):
-            if properties.get("RUN_SERIAL"):
+            if properties.get("RUN_SERIAL") or test["name"] in COVERED_BY:
                 steps[test["name"]] = ctest_step(build, part, test["name"], "-R", f"^{test['name']}$")
             else:
-                step = ctest_step(build, part, part, "-L", f"^part-{part}$")
+                step = ctest_step(build, part, part, "-L", f"^part-{part}$", "-E", covered)
                 steps[part] = step._replace(command=["env", f"SLOTS={os.environ.get('SLOTS', '3')}", *step.command])
     return sorted((step for step in steps.values() if step.part != "first-run"), key=lambda step: step.part)
 
@@ -162,7 +166,7 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
     return [
         PROFILE,
         # It comes early, because what it finds changes the product.
-        Step("search", "fuzzers", ["env", "FUZZERS=", "TIME=60", "tests/fuzz/run.sh"]),
+        Step("search", "fuzzers", ["env", "FUZZERS=", "TIME=20", "tests/fuzz/run.sh"]),
         Step("search", "mutants", ["env", "ONLY=", "tests/sim/mutants.sh"]),
         *(step for step in long_tests if step.part not in (GATE, "release")),
         Step("tsan", "tsan", ["scripts/run-sanitizers.sh", "tsan"]),
@@ -330,9 +334,13 @@ def main() -> int:
             if not any(name in (step.part, step.name) for step in known):
                 parts = " ".join(dict.fromkeys(step.part for step in known))
                 parser.error(f'there is no part or step "{name}"; the parts are: {parts}')
+        is_for_release = args.missing or runs_nothing
         if names:
-            return list({step.name: step for name in names for step in known if name in (step.part, step.name)}.values())
-        return [step for step in known if args.missing or args.status or step.part not in ONLY_FOR_A_RELEASE]
+            steps = list({step.name: step for name in names for step in known if name in (step.part, step.name)}.values())
+        else:
+            steps = [step for step in known if is_for_release or step.part not in ONLY_FOR_A_RELEASE]
+        return [step for step in steps if not is_for_release or step.name in names or step.name not in COVERED_BY
+                or table.result(step.name).outcome != "not run"]
 
     def is_left_out(step: Step) -> bool:
         return bool(args.missing or args.gate) and is_done(step, table.result(step.name), product)

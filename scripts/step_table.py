@@ -12,7 +12,8 @@ HEAD = """# Steps of the release {version}
 `scripts/run-steps.py` writes this page, and [RELEASING.md](../RELEASING.md) has the procedure. Earlier results
 are in the git history. The column "product" is a hash of the files that a step has tested. `scripts/run-steps.py --status`
 compares it with your checkout. A commit with `-dirty` had uncommitted changes. The result "earlier" is a pass in an earlier
-release, since which nothing that the step tests has changed.
+release, since which nothing that the step tests has changed. A release does not run the steps that
+[another one covers](../scripts/covered_steps.py).
 While the changelog has a section "Unreleased", the results are those of the changes since this version.
 
 | part | step | result | seconds | checks without a verdict | commit | product | why it has not passed |

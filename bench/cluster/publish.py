@@ -3,7 +3,8 @@
 
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench
 
-Each of these scenarios replaces its section of bench/results/table.md. Sections of another version of kvd are removed.
+Each of these scenarios replaces its section of bench/results/table.md. The README has one version of kvd, so its
+scenarios of another version are removed. The other sections stay, and name the version that was measured.
 Then bench/page.py writes docs/benchmarks.md and the table in README.md again.
 
 The results must be of today's sources. A commit after a release still reports the release's version, so its results are
@@ -44,7 +45,8 @@ def publish(results: Results, root: pathlib.Path, releases: dict[str, str]) -> N
     directory = root / "bench" / "results"
     versions = {result["versions"]["kvd"] for result in results.values()}
     kept = {name: text for name, text in page.sections_of((directory / "table.md").read_text()).items()
-            if re.split("[,;]", report.measured_on(text))[0] in versions}
+            if re.split("[,;]", report.measured_on(text))[0] in versions
+            or not any(row.in_readme for row in page.ROWS.get(name, []))}
     report.write(directory, results, kept)
     page.write(root)
 

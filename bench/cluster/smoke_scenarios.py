@@ -147,10 +147,11 @@ def copy_pages(root: pathlib.Path) -> list[pathlib.Path]:
 
 
 def check_labels() -> None:
-    """The page has one version, and only figures of the sources that this version stands for."""
+    """The README has one version, and each version has only figures of the sources that this version stands for."""
     with tempfile.TemporaryDirectory() as directory:
         root = pathlib.Path(directory)
         table, _ = copy_pages(root)
+        table.write_text("")
         releases = {"8": commit_source(root, "released")}
 
         def attempt(name: str, version: str, commit: str) -> list[str] | str:
@@ -165,12 +166,13 @@ def check_labels() -> None:
             return list(page.sections_of(table.read_text()))
 
         assert attempt("idle", "kvd 8", releases["8"]) == ["idle"]
-        assert attempt("list", "kvd 8", releases["8"]) == ["list", "idle"]
+        assert attempt("control-plane", "kvd 8", releases["8"]) == ["control-plane", "idle"]
         later = commit_source(root, "later")
         assert "not those of the release 8" in attempt("list", "kvd 8", later)
         for commit in (releases["8"], later + "+changes", "unknown"):
             assert "not today's" in attempt("list", "kvd 9", commit)
-        assert attempt("list", "kvd 9", later) == ["list"]
+        assert attempt("list", "kvd 9", later) == ["list", "idle"]
+        assert "**kvd 8," in page.sections_of(table.read_text())["idle"]
         (root / "src/store.cc").write_text("not committed")
         assert "not today's" in attempt("list", "kvd 9", later)
 
@@ -180,6 +182,7 @@ def check_publishing(results: publish.Results) -> None:
     with tempfile.TemporaryDirectory() as directory:
         root = pathlib.Path(directory)
         table, readme = copy_pages(root)
+        table.write_text("")
         measured = {"commit": commit_source(root, "measured")}
         results = {name: result | measured for name, result in results.items()}
 

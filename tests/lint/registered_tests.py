@@ -1,10 +1,13 @@
 """No test is left out of the build: CMake compiles each unit test file, and ctest runs each conformance script.
 
+The tests that scripts/covered_steps.py names exist too.
+
   registered_tests.py SOURCE_DIR BUILD_DIR
 """
 import json
 import pathlib
 import re
+import runpy
 import sys
 
 source, build = map(pathlib.Path, sys.argv[1:])
@@ -22,4 +25,11 @@ assert unit_tests and scripts, f"there are no tests in {source}"
 missing = [path for path in unit_tests if str(path) not in compiled] + [path for path in scripts if str(path) not in registered]
 for path in missing:
     print(f"no CMakeLists.txt registers {path.relative_to(source)}")
-sys.exit(1 if missing else 0)
+
+all_tests = "".join(path.read_text() for path in build.glob("tests/**/CTestTestfile.cmake"))
+covered_by = runpy.run_path(str(source / "scripts/covered_steps.py"))["COVERED_BY"]
+unknown = [name for name in (*covered_by, *covered_by.values())
+           if re.match("conformance_|drill_|sim_", name) and not re.search(rf"add_test\(\W*{re.escape(name)}[] ]", all_tests)]
+for name in unknown:
+    print(f"scripts/covered_steps.py names {name}, which is no test")
+sys.exit(1 if missing or unknown else 0)

@@ -42,6 +42,7 @@ class Repository(unittest.TestCase):
         self.write(".ci/allowed-skips.txt", "")
         for name in ("run-steps.py", "step_table.py", "product.py", "run-tests.sh", "check-skips.py"):
             shutil.copy(SCRIPTS / name, self.root / "scripts")
+        self.write("scripts/covered_steps.py", 'COVERED_BY = {"spare": "left"}\n')
         self.write("cmake/tsan.supp", "")
         shutil.copytree(self.root / "tests/built", self.build)
         self.git("init")
@@ -226,6 +227,19 @@ class RunSteps(Repository):
         code, ran, _ = self.steps("both")
         self.assertEqual((code, sorted(ran)), (0, ["left", "right"]))
         self.assertEqual(self.table.read_text().count("| both |"), 1)
+
+    def test_release_leaves_out_a_covered_test_unless_it_has_failed(self):
+        with open(self.build / "CTestTestfile.cmake", "a") as file:
+            for name, command in ("left", "true"), ("spare", "test -e mended"):
+                print(f'add_test({name} sh -c "echo {name} >> ran; {command}")', file=file)
+                print(f'set_tests_properties({name} PROPERTIES LABELS "long;part-some")', file=file)
+        self.assertEqual(self.steps("--missing", "some"), (0, ["left"], "each step has passed"))
+        self.steps("--status")
+        self.assertNotIn("spare", self.output)
+        self.assertEqual(self.steps("some"), (1, ["left", "spare"], "FAILED: spare"))
+        self.assertEqual(self.steps("--status", "some"), (1, [], "FAILED: spare"))
+        (self.build / "mended").touch()
+        self.assertEqual(self.steps("--missing", "some"), (0, ["spare"], "each step has passed"))
 
     def test_unknown_name_runs_nothing(self):
         self.assertEqual(self.steps("one", "typo")[:2], (2, []))

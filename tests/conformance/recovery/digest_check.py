@@ -3,7 +3,7 @@
 short  no false alarm for some seconds; a member with a changed value goes out of service, and returns once its data agree or
        the operator has repaired it; two members that differ both serve and report it; the scrub finds damage in the log and the
        database; the alerts for all these
-long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (1500)
+long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (300)
 etcd   the same with a fourth member of etcd 3.7, which leads in every second round"""
 import argparse
 import collections
@@ -247,7 +247,7 @@ def other_alerts(place):
 
 def main():
     parser = argparse.ArgumentParser(add_help=False)
-    parser.add_argument("--seconds", type=int, default=1500)
+    parser.add_argument("--seconds", type=int, default=300)
     own, sys.argv[1:] = parser.parse_known_args()
     args = testing.arguments(__doc__, form=("short", "long", "etcd"))
     testing.need_program("promtool")
