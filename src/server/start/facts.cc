@@ -63,10 +63,12 @@ absl::Status ReadOwnData(const Config& config, MemberDisk& disk, StartFacts& fac
   const absl::StatusOr<std::optional<std::string>> lost_log = ReadLostLogMarker(fs, config.MemberDir());
   if (!lost_log.ok()) return lost_log.status();
   facts.lost_log = *lost_log;
-  const absl::StatusOr<bool> was_forced =
-      config.force_new_cluster ? fs.Exists(MemberPath(config.data_dir, file_name::kForced)) : false;
-  facts.was_forced = was_forced.value_or(false);
-  return was_forced.status();
+  if (!config.force_new_cluster) return absl::OkStatus();
+  const absl::StatusOr<std::string> mark =
+      base::ReadFile(fs, MemberPath(config.data_dir, file_name::kForced));
+  facts.was_forced = mark.ok();
+  facts.was_refused = mark.value_or("") == kRefusedMark;
+  return absl::IsNotFound(mark.status()) ? absl::OkStatus() : mark.status();
 }
 
 }  // namespace

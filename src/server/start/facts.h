@@ -9,6 +9,9 @@
 
 namespace kvd::server {
 
+// The content of member/forced after a quorum has refused a forced start. Otherwise the file is empty.
+inline constexpr std::string_view kRefusedMark = "refused\n";
+
 struct StartFacts {
   FailoverRecord failover = {};        // member/failover; empty if it is missing or unreadable
   FailoverRecord before_removal = {};  // the same file in member.removed
@@ -24,6 +27,7 @@ struct StartFacts {
   std::optional<std::string> lost_log = {};  // the text of member/lost-log
   bool was_removed = false;                  // member/removed exists
   bool was_forced = false;                   // member/forced exists; only read with --force-new-cluster
+  bool was_refused = false;                  // that file has kRefusedMark
 };
 
 // Whether the start removes all other members: with --force-new-cluster, and for the member of a failover.

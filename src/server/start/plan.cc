@@ -12,7 +12,7 @@ bool FoundsAlone(const Config& config) {
 }
 
 bool HasOthers(const StartFacts& facts) {
-  return HasShutDown(facts.failover) || facts.members.size() > 1;
+  return facts.was_refused || HasShutDown(facts.failover) || facts.members.size() > 1;
 }
 
 StartKind KindWithData(const Config& config, const StartFacts& facts) {
@@ -63,7 +63,6 @@ StartPlan Decide(const Config& config, const StartFacts& facts, const StartAnswe
     const bool cancels = AwaitsFirstService(facts.failover) && plan.kind != StartKind::kForcedCopy;
     plan.objection = cancels ? StartObjection::kCancelled : StartObjection::kWouldSplit;
   }
-  plan.marks_objection = plan.objection == StartObjection::kWouldSplit && HasOthers(facts);
   // The file is about the operator's flag, and `kvctl failover` says nothing about that.
   if (plan.kind != StartKind::kFailover || facts.failover.is_forced())
     plan.marks_forced = IsForced(config, facts);

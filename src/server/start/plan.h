@@ -55,9 +55,6 @@ struct StartPlan {
   StartKind kind = StartKind::kRestart;
   StartObjection objection = StartObjection::kNone;
   StartAnswers answers = {};
-  // The objection leaves member/forced. Otherwise a service manager would repeat the start until the others
-  // are briefly down.
-  bool marks_objection = false;
   std::optional<bool> marks_forced = {};  // whether member/forced exists after the start; nothing: unchanged
 };
 // REQUIRES: no bar holds.

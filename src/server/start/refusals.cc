@@ -73,8 +73,10 @@ absl::Status EnforceBar(const Config& config, const StartFacts& facts,
 absl::Status EnforceObjection(const Config& config, const StartFacts& facts, const StartPlan& plan,
                               const BootstrapEnvironment& environment) {
   const std::string mark = MemberPath(config.data_dir, file_name::kForced);
-  if (plan.marks_objection) {
-    if (absl::Status noted = base::WriteFileAtomically(*environment.fs, mark, ""); !noted.ok()) return noted;
+  // Otherwise a service manager would repeat the start until the others are briefly down.
+  if (plan.objection == StartObjection::kWouldSplit) {
+    const absl::Status noted = base::WriteFileAtomically(*environment.fs, mark, kRefusedMark);
+    if (!noted.ok()) return noted;
   }
   switch (plan.objection) {
     case StartObjection::kFlagLeftOver:

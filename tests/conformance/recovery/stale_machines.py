@@ -2,7 +2,8 @@
 
 master: a founder that lists only itself is called as a voter. founders: their list has a member of another cluster.
 bystander: a cluster calls an unrelated store by mistake.
-copy: a restore of one member stops no original. former: a restore on a former machine, and on an unknown history.
+copy: a restore of one member stops no original, even if its forced start is refused and repeated.
+former: a restore on a former machine, and on an unknown history.
 unknown: a member that gives no state stops a recovery. staging: a restore does not take another cluster's data unasked.
 """
 import os
@@ -14,8 +15,8 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, MemberWithFile, wait_until
-from lib.recoveries import (BARRED, PATIENCE, await_archive, await_report, exits_with, kvutl, listing, recover, save, start,
-                            with_archive)
+from lib.recoveries import (BARRED, PATIENCE, await_archive, await_report, check_foresees, exits_with, history_of, kvutl,
+                            listing, recover, save, start, with_archive)
 
 MEETING = 4  # seconds; members of two clusters that reach each other have met by then
 
@@ -144,9 +145,29 @@ def copy(args):
             member.start()
         assert all(run(member, "get", "key", "--print-value-only") == "new\n" for member in others)
         assert run(elsewhere, "get", "key", "--print-value-only") == "old\n"
+        testing.step("a copy elsewhere runs beside the original, and one at a member's address bars its start while it runs")
+
+        first.extra_args = ["--force-new-cluster"]
+        first.start()
+        exits_with(first, "would split the cluster")
+        for member in others:
+            member.kill()
+        check_foresees(first, "left from the previous start")
+        first.start()
+        exits_with(first, "left from the previous start")
+        testing.step("a forced start of that copy, which a quorum has refused, does not succeed when the quorum is down")
+
+        histories = set()
+        for flags in ["--skip-start-checks=leader"], []:
+            first.extra_args = ["--force-new-cluster", *flags]
+            first.start()
+            run(first, "put", "key", "forced")
+            first.stop()
+            histories.add(history_of(first.data_dir))
+        assert len(histories) == 1, histories
     finally:
         cluster.close()
-    testing.step("a copy elsewhere runs beside the original, and one at a member's address bars its start while it runs")
+    testing.step("once a forced start has succeeded, the member can keep the flag")
 
 
 def former(args):

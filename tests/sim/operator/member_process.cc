@@ -98,7 +98,7 @@ void MemberProcess::RunStart() {
   if (end_ || started.ok()) return;
   Finish(End::Kind::kRefused, started);
   if (absl::IsCancelled(started) || absl::StrContains(started.message(), "was cancelled, because")) return;
-  // A quorum leaves the empty file member/forced.
+  // A quorum leaves the file member/forced.
   if (absl::StrContains(started.message(), "would split")) return;
   if (const std::string after = disk_.Fingerprint("/"); after != before) {
     world_.Note(absl::StrCat("before the start:\n", before, "after it:\n", after));

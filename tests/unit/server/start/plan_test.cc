@@ -28,7 +28,8 @@ struct Situation {
 
     facts.has_data = !Has("empty");
     facts.members.resize(is_alone ? 1 : 3);
-    facts.was_forced = Has("was-forced");
+    facts.was_refused = Has("was-refused");
+    facts.was_forced = Has("was-forced") || facts.was_refused;
     facts.was_removed = Has("removed");
     if (Has("lost-log")) facts.lost_log = "the log lacks entries";
     if (Has("no-database")) facts.database_damage = "a table is damaged";
@@ -91,7 +92,6 @@ TEST(Decide, Table) {
     StartKind kind;
     std::optional<bool> marks_forced;
     Objection objection = Objection::kNone;
-    bool marks_objection = false;
   } rows[] = {
       {"empty", Search::kNone, kFound, false},
       {"empty admitted", Search::kNone, kJoin, false},
@@ -121,15 +121,15 @@ TEST(Decide, Table) {
       {"--force alone restored quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kCancelled},
       {"--force alone restored --skip-leader quorum", Search::kAnyQuorum, kForcedCopy, true,
        Objection::kWouldSplit},
-      {"--force quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit, true},
+      {"--force quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit},
       {"--force alone quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit},
-      {"--force alone shut-down quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit,
-       true},
+      {"--force alone shut-down quorum", Search::kAnyQuorum, kForcedRecovery, true, Objection::kWouldSplit},
       {"--force --skip-leader", Search::kAnyQuorum, kForcedCopy, true},
-      {"--force --skip-leader quorum", Search::kAnyQuorum, kForcedCopy, true, Objection::kWouldSplit, true},
+      {"--force --skip-leader quorum", Search::kAnyQuorum, kForcedCopy, true, Objection::kWouldSplit},
 
       {"--force was-forced", Search::kNone, kForcedRecovery, true, Objection::kFlagLeftOver},
       {"--force was-forced alone shut-down", Search::kNone, kForcedRecovery, true, Objection::kFlagLeftOver},
+      {"--force was-refused alone", Search::kNone, kForcedRecovery, true, Objection::kFlagLeftOver},
       {"--force was-forced --skip-leader", Search::kNone, kForcedCopy, true, Objection::kFlagLeftOver},
       {"--force was-forced alone", Search::kNone, kStillForced, true},
       {"--force was-forced alone --skip-leader", Search::kNone, kStillForced, true},
@@ -145,7 +145,6 @@ TEST(Decide, Table) {
     EXPECT_EQ(plan.kind, row.kind);
     EXPECT_EQ(plan.marks_forced, row.marks_forced);
     EXPECT_EQ(plan.objection, row.objection);
-    EXPECT_EQ(plan.marks_objection, row.marks_objection);
   }
 }
 
