@@ -107,7 +107,7 @@ absl::Status CheckMembersAccept(const server::ClusterFile& next, const server::C
     if (cas == own.cas_of_file || cas == next.NameOfCas()) continue;
     base::StrAppend(&problems, "\n  ", member.name, ": ",
                     !response.ok() ? response.status().message()
-                    : cas.empty()  ? "it tells no CAs; that takes kvd 0.8, its data and a cluster file"
+                    : cas.empty()  ? "it reports no CAs, because it has no data or no cluster file"
                                    : "it runs with other CAs");
   }
   if (problems.empty()) return absl::OkStatus();

@@ -155,7 +155,6 @@ Succession InheritedSuccession(const Ancestry& ancestry) {
   succession.set_is_elsewhere(ancestry.is_elsewhere);
   for (auto epoch = ancestry.superseded.rbegin();
        epoch != ancestry.superseded.rend() && succession.claims_size() < kMostEpochs; ++epoch) {
-    if (!ancestry.is_elsewhere) succession.add_superseded(*epoch);
     succession.add_claims()->set_history(*epoch);
   }
   for (const std::string& url : ancestry.peer_urls) {

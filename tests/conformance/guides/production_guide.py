@@ -7,7 +7,7 @@ retired: a rehearsal on a founder that has left does not attract a member with a
 moved: after a recovery at other addresses, the old machines run again and attract no member without data.
 expiry: certificates that last 30 s.
 rotation: a changed setting and new CAs, under the load of etcd's Go client.
-unequal: new CAs with authentication, without the gateway, and with a member that has certificate files or runs 0.7.0.
+unequal: new CAs with authentication, without the gateway, and with a member that has certificate files or runs the last release.
 """
 import contextlib
 import json
@@ -411,7 +411,7 @@ def unequal(site):
     site.found()
     site.add_replica()
     m1.run("kvctl user add root:secret; kvctl user grant-role root root; kvctl auth enable")
-    refuses(m1, "r1")
+    m1.until("kvutl cluster-file --rotate-cas --output next.yaml", says="Step 1 of 3")
     # Its clients are those of another CA.
     replica.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=r1 -out /etc/kvd/own.pem"
                 " -keyout /etc/kvd/own.key; chown kvd /etc/kvd/own.*\n"
@@ -426,7 +426,7 @@ def unequal(site):
             site.follow(m1, f"scp next.yaml {machine.address}:/etc/kvd/cluster.yaml\nssh {machine.address} systemctl restart kvd")
             m1.until("kvctl --user root:secret put a b")
     m1.until("kvutl cluster-file --rotate-cas --output next.yaml", says="Step 1 of 3")
-    testing.step("each member tells its CAs, whatever serves its clients, and one of 0.7.0 stops the rotation")
+    testing.step("each member tells its CAs, whatever serves its clients, and so does one of the last release")
 
 
 def main():
@@ -435,7 +435,7 @@ def main():
     args = testing.arguments(__doc__, scene=list(scenes))
     args.kubernetes = args.scene == "site" and conda.kubernetes(args.work_dir)
     args.writers = args.scene == "rotation" and go_writers.build(args)
-    args.older = args.scene == "unequal" and kvd_releases.programs("0.7.0", "kvd") + "/kvd"
+    args.older = args.scene == "unequal" and kvd_releases.programs(kvd_releases.previous(), "kvd") + "/kvd"
     testing.enter_own_network()
     with machines(6 if args.scene == "moved" else 4) as cluster:
         scenes[args.scene](Site(args, cluster))

@@ -45,7 +45,7 @@ PeerAnswer DemandForLogin(const Member& sender, const Member* known) {
   return {401,
           base::StrCat(
               "authentication is on, so a member needs a peer certificate of the cluster's CA, or root's "
-              "password: set --join-password or ETCD_JOIN_PASSWORD (kvd 0.8 or later), or in libkvd `user` "
+              "password: set --join-password or ETCD_JOIN_PASSWORD, or in libkvd `user` "
               "and `password`. Or first run ",
               known == nullptr ? "" : base::StrCat("`kvctl member remove ", base::HexId(known->id), "` and "),
               "`kvctl member add NAME --learner --peer-urls=", absl::StrJoin(sender.peer_urls, ","), "`")};

@@ -18,8 +18,6 @@ namespace {
 
 constexpr base::Nanos kCheckInterval = std::chrono::seconds(4);
 constexpr base::Nanos kAnswerTimeout = std::chrono::seconds(1);
-// The version that a kvd without apply levels gives.
-constexpr std::string_view kVersionWithoutApplyLevel = "3.7.1";
 // The lease of an apply level must not expire. Its time starts again with each new leader.
 constexpr int64_t kApplyLevelTtlSeconds = 1'000'000'000;
 
@@ -53,9 +51,7 @@ ClusterVersion::ClusterVersion(int own_level, const Cluster& members, const Less
 void ClusterVersion::ServeVersion(PeerReceiver::Respond respond) {
   VersionReply reply = MakeVersionReply(*members_.View());
   reply.apply_level = own_level_;
-  reply.supports_read_replicas = own_level_ > 0;
-  // Only tests have such members.
-  if (own_level_ == 0) reply.server = std::string(kVersionWithoutApplyLevel);
+  reply.supports_read_replicas = true;
   respond({200, VersionReplyToJson(reply)});
 }
 
@@ -150,28 +146,18 @@ void ClusterVersion::AskMembers(absl::AnyInvocable<void(const Common&)> done) {
   }
 }
 
-// A member that gives no apply level is one of etcd. All versions of etcd count as
-// kApplyLevelOfEtcd. The kvd without apply levels calls itself 3.7.1, as etcd may too. A path on which both
-// allow only POST tells them apart: they refuse a GET with different texts.
 void ClusterVersion::AskMember(const std::vector<std::string>& urls,
                                absl::AnyInvocable<void(std::optional<Version>, int apply_level)> done) {
-  cluster_.Ask(
-      urls, Get(std::string(peer_path::kVersion)),
-      [this, urls, done = std::move(done)](const absl::StatusOr<PeerAnswer>& answer) mutable {
-        if (!answer.ok()) return done(std::nullopt, 0);
-        const absl::StatusOr<VersionReply> reply = VersionReplyFromJson(answer->body);
-        const absl::StatusOr<Version> version = reply.ok() ? ParseVersion(reply->server) : reply.status();
-        if (!version.ok()) return done(std::nullopt, 0);
-        if (reply->apply_level > 0) return done(*version, reply->apply_level);
-        if (reply->server != kVersionWithoutApplyLevel) return done(*version, kApplyLevelOfEtcd);
-        cluster_.Ask(
-            urls, Get(absl::StrCat(base::ToAbsl(peer_path::kPromote), "0")),
-            [version = *version, done = std::move(done)](const absl::StatusOr<PeerAnswer>& refusal) mutable {
-              if (!refusal.ok()) return done(std::nullopt, 0);
-              const bool is_etcd = refusal->body.starts_with("Method Not Allowed");
-              done(version, is_etcd ? kApplyLevelOfEtcd : 0);
-            });
-      });
+  cluster_.Ask(urls, Get(std::string(peer_path::kVersion)),
+               [done = std::move(done)](const absl::StatusOr<PeerAnswer>& answer) mutable {
+                 if (!answer.ok()) return done(std::nullopt, 0);
+                 const absl::StatusOr<VersionReply> reply = VersionReplyFromJson(answer->body);
+                 const absl::StatusOr<Version> version =
+                     reply.ok() ? ParseVersion(reply->server) : reply.status();
+                 if (!version.ok()) return done(std::nullopt, 0);
+                 const bool is_etcd = reply->apply_level == 0 && !reply->supports_read_replicas;
+                 done(*version, is_etcd ? kApplyLevelOfEtcd : reply->apply_level);
+               });
 }
 
 void ClusterVersion::ProposeVersion(const Common& common) {

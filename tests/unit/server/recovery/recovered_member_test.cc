@@ -84,8 +84,8 @@ TEST(AncestryOf, BackupOfAClusterThatHasGrown_KeepsTheIdOfItsFounders) {
   const Config founded = MemberOf("a=http://a:1,b=http://b:1");
   const Ancestry ancestry = AncestryOf(MemberOf("a=http://a:1,b=http://b:1,c=http://c:1"), BackupOf(founded));
   EXPECT_EQ(ancestry.cluster_id, IdAtFounding(founded));
-  EXPECT_THAT(SuccessionAfter(ancestry, 3, 100).superseded(), ElementsAre(2, 1));
-  EXPECT_THAT(InheritedSuccession(ancestry).superseded(), ElementsAre(1));
+  EXPECT_THAT(SupersededIn(SuccessionAfter(ancestry, 3, 100)), ElementsAre(1, 2));
+  EXPECT_THAT(SupersededIn(InheritedSuccession(ancestry)), ElementsAre(1));
 }
 
 TEST(AncestryOf, BackupOfAnotherCluster_SupersedesNothing_AlsoOnASharedTarget) {
@@ -97,7 +97,7 @@ TEST(AncestryOf, BackupOfAnotherCluster_SupersedesNothing_AlsoOnASharedTarget) {
   evidence.own_timelines = {&of_real};
   const Ancestry ancestry = AncestryOf(copy, evidence);
   EXPECT_EQ(ancestry.cluster_id, IdAtFounding(copy));
-  EXPECT_THAT(SuccessionAfter(ancestry, 3, 100).superseded(), IsEmpty());
+  EXPECT_THAT(SupersededIn(SuccessionAfter(ancestry, 3, 100)), IsEmpty());
   EXPECT_THAT(ancestry.peer_urls, ElementsAre("http://copy:1"));
   EXPECT_EQ(ancestry.term, 40);
 }
@@ -109,12 +109,12 @@ TEST(AncestryOf, BackupOfTheSuccessorOfTheOldData_HasTheMembersToAsk) {
               ElementsAre("http://a:1", "http://new:1"));
 }
 
-TEST(SuccessionAfter, RecoveryAtOtherAddresses_AndEachLaterOne_ListNothingThatKvd07Obeys) {
+TEST(SuccessionAfter, RecoveryAtOtherAddresses_AndEachLaterOne_AreMarkedAsElsewhere) {
   const Config spare = MemberOf("a=http://spare:1,b=http://b:1");
   Evidence evidence = BackupOf(MemberOf("a=http://a:1,b=http://b:1"));
   for (const uint64_t epoch : {3, 4}) {
     const Succession rehearsal = SuccessionAfter(AncestryOf(spare, evidence), epoch, 100);
-    EXPECT_THAT(rehearsal.superseded(), IsEmpty());
+    EXPECT_TRUE(rehearsal.is_elsewhere());
     EXPECT_TRUE(Supersedes(rehearsal, 2));
     evidence.old_data.Add(rehearsal);
   }
@@ -129,11 +129,11 @@ TEST(FirstStateOfRecoveredMember, Copy_SupersedesOnlyWhatARecoveryHas) {
         FirstStateOfRecoveredMember(ancestry, 9, 0, kYear2027, 1, /*is_copy=*/true)->succession);
     return succession;
   };
-  EXPECT_THAT(record_of_copy(real).superseded(), ElementsAre(1));
+  EXPECT_THAT(SupersededIn(record_of_copy(real)), ElementsAre(1));
   EXPECT_THAT(record_of_copy(real).originals(), ElementsAre(2));
   EXPECT_EQ(record_of_copy(real).first_revision(), 9);
   const Succession elsewhere = record_of_copy(MemberOf("a=http://copy:1,b=http://b:1"));
-  EXPECT_THAT(elsewhere.superseded(), IsEmpty());
+  EXPECT_THAT(SupersededIn(elsewhere), IsEmpty());
   EXPECT_THAT(elsewhere.peer_urls(), IsEmpty());
 }
 

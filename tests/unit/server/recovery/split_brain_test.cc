@@ -117,6 +117,7 @@ TEST(MustShutDown, SidesThatDoNotListEachOther_BothReport) {
 TEST(MustShutDown, RecordOfKvd07_HasOnlyTheOlderList) {
   Side old = Recovered(2, {"a"}, {1});
   old.mutable_succession()->clear_claims();
+  old.mutable_succession()->add_superseded(1);
   EXPECT_THAT(Stopped(Founded(1), old), ElementsAre(1));
 }
 
