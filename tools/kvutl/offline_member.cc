@@ -10,6 +10,7 @@
 #include "command.h"
 #include "server/membership/member_files.h"
 #include "server/membership/version.h"
+#include "server/recovery/quiet_log.h"
 
 namespace kvd::utl {
 namespace {
@@ -24,13 +25,6 @@ class IdleExecutor final : public base::Executor {
   bool Cancel(TimerId) override { return true; }
   base::Clock& clock() override { return base::SystemClock(); }
   bool IsCurrent() const override { return false; }
-};
-
-// Hides what the member's parts log, apart from the reason why the process ends.
-class QuietLog {
- public:
-  QuietLog() { base::SetLogLevel(base::LogLevel::kFatal); }
-  ~QuietLog() { base::SetLogLevel(base::LogLevel::kInfo); }
 };
 
 }  // namespace
@@ -62,7 +56,7 @@ absl::StatusOr<std::unique_ptr<OfflineMember>> OfflineMember::Open(const std::st
   std::unique_ptr<base::Executor> background = std::make_unique<IdleExecutor>();
   if (needs.sweeps) background = std::make_unique<base::ThreadExecutor>("background");
   std::unique_ptr<OfflineMember> member(new OfflineMember(std::move(options), std::move(background)));
-  const QuietLog quiet;
+  const server::QuietLog quiet(base::LogLevel::kFatal);
   const absl::Time end =
       timeout == absl::ZeroDuration() ? absl::InfiniteFuture() : base::SteadyNow() + timeout;
   while (true) {

@@ -14,7 +14,7 @@
 #include "server/lease/lease_record.h"
 #include "server/membership/peers_file.h"
 #include "server/membership/renamed_data/renames.h"
-#include "server/recovery/quiet_replay.h"
+#include "server/recovery/quiet_log.h"
 #include "server/recovery/restore/former_directories.h"
 #include "server/replica/succession_row.h"
 #include "storage/image/image_reader.h"
@@ -221,7 +221,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
 }
 
 std::optional<MemberFacts> ReadLastData(const OldData& old, const Config& settings) {
-  const QuietReplay quiet(settings, base::LogLevel::kError);
+  const QuietLog quiet(settings, base::LogLevel::kError);
   base::ThreadExecutor apply("apply"), background("background");
   const auto read = [&](DiskOptions disk) {
     disk.settings.max_learners = settings.max_learners;

@@ -13,7 +13,7 @@
 #include "server/archive/epochs.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/log_membership.h"
-#include "server/recovery/quiet_replay.h"
+#include "server/recovery/quiet_log.h"
 #include "server/recovery/replay/member_state.h"
 #include "server/recovery/restore/new_directory.h"
 #include "server/recovery/restore/repeated_revisions.h"
@@ -122,7 +122,7 @@ absl::StatusOr<std::vector<Member>> ReplayForMembers(archive::RecoveryPlanner& p
   } reader;
   archive::Wanted newest;
   if (absl::IsInvalidArgument(planner.Plan(newest).status())) newest.timeline = timeline;
-  const QuietReplay quiet(request.member, base::LogLevel::kWarn);
+  const QuietLog quiet(request.member, base::LogLevel::kWarn);
   base::ThreadExecutor apply("apply"), background("background");
   const absl::StatusOr<Recovered> recovered =
       Recover(planner, newest,
@@ -225,7 +225,7 @@ absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const ar
   const absl::StatusOr<MemberState> state = RecoverForMember(planner, *awaiting, request.given_raise, [&] {
     // A restore in the manner of etcdutl logs all that it does.
     const bool is_recovery = !request.voters && !request.is_copy;
-    const QuietReplay quiet(request.member, is_recovery ? base::LogLevel::kWarn : base::LogLevel::kInfo);
+    const QuietLog quiet(request.member, is_recovery ? base::LogLevel::kWarn : base::LogLevel::kInfo);
     base::ThreadExecutor apply("apply"), background("background");
     return Recover(planner, wanted,
                    {.compare = !request.skip_hash_check, .max_learners = request.member.max_learners},
