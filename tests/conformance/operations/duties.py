@@ -1,6 +1,6 @@
 """What a cluster promises does not depend on who leads, nor on other programs. `archive`: members without the target or its key,
 and a rollout of the key. `target`: a target that fails for the leader, or for all. `full`: one without space. `etcd`,
-`older`: a leader of etcd, or of kvd 0.7. `retention`: members with different retentions, and restarts.
+`older`: a leader of etcd, or of the last release. `retention`: members with different retentions, and restarts.
 `volume`: no inodes or bytes, and systemd's cleaner."""
 import contextlib
 import fcntl
@@ -212,11 +212,16 @@ def older(args, place):
         assert cluster.leader() is writer
         testing.step("an older leader that writes the archive stays")
         restart(preferred, "--leader-priority=5")
-        await_leader(cluster, preferred)
+        for leader in writer, own:
+            move_leader(cluster, leader)
+            leader_stays(cluster, 10)
+            assert cluster.leader() is leader
         await_archived(cluster, url, "second")
-        leader_stays(cluster, 20)
-        assert cluster.leader() is own
-        testing.step("an older member without a target does not get the leadership back by its priority")
+        testing.step("an older member without a target does not get the leadership by its priority, whichever release leads")
+        restart(preferred, "--leader-priority=5", *to)
+        await_leader(cluster, preferred)
+        await_archived(cluster, url, "third")
+        testing.step("with the target it does, and goes on with the archive")
 
 
 def retention(args, _):
