@@ -470,14 +470,25 @@ void Lessor::Impl::WriteRenewals() {
 }
 
 void Lessor::Impl::OnRenewalsWritten(uint64_t number, const LeaseEntry& entry, bool ok) {
+  if (!ok) return;
+  // kvd 0.8 stops at a lease that was revoked meanwhile, and keeps the stored ends of those behind it. They would
+  // count again after that member's upgrade, so another entry repeats these renewals.
+  bool is_cut_short = false;
+  std::vector<int64_t> repeated;
   for (const LeaseEntry::Item& item : entry.items) {
     Lease* const lease = Find(item.id);
+    is_cut_short |= lease == nullptr || lease->count.kind == CountKind::kOwnClock;
     // A later entry with the lease's end makes the other members count again. So does a new grant of the ID.
-    if (!ok || lease == nullptr || lease->record.listed_in > number) continue;
-    if (lease->count.kind != CountKind::kRenewed || !lease->record.is_open()) continue;
+    if (lease == nullptr || lease->record.listed_in > number) continue;
+    if (lease->count.kind != CountKind::kRenewed) continue;
+    if (is_cut_short) repeated.push_back(item.id);
+    if (!lease->record.is_open()) continue;
     recorder->Close(lease->record);
     PushSilence(item.id, *lease);
   }
+  if (repeated.empty()) return;
+  waiting.to_log.emplace_back(std::move(repeated), [](bool) {});
+  Post(&Impl::WriteRenewals);
 }
 
 void Lessor::Impl::Write(uint64_t in_term, uint64_t number, LeaseEntry entry,

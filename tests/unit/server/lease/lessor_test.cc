@@ -523,6 +523,31 @@ TEST_F(LessorTest, EndIsProposedBehindTheEntryOfARenewal_TheRenewalIsNotConfirme
   EXPECT_TRUE(lessor_->NeedsEntry({1}));
 }
 
+// kvd 0.8 applies an entry only up to the first lease that it does not have.
+TEST_F(LessorTest, LeaseIsRevokedBeforeAnEntryOfRenewals_ThoseBehindItAreLoggedAgain) {
+  Promote(seconds(0));
+  for (int64_t id = 1; id <= 6; ++id) ASSERT_TRUE(lessor_->Grant(id, 1000).ok());
+  scheduler_.RunFor(seconds(1));
+  holds_entries_ = true;
+  const auto log = [this](std::vector<int64_t> ids) {
+    lessor_->LogRenewals(std::move(ids), [](bool ok) { EXPECT_TRUE(ok); });
+    scheduler_.RunFor(base::Nanos(0));
+  };
+  log({1, 2, 3, 4});
+  ASSERT_TRUE(lessor_->Revoke(2).ok());
+  ApplyNext();
+  EXPECT_THAT(lessor_->RenewAtOnce({1, 3, 4}), ElementsAre(1000, 1000, 1000));
+  scheduler_.RunFor(base::Nanos(0));
+  ASSERT_EQ(unapplied_.size(), 1u);
+  EXPECT_THAT(unapplied_.front().first.items, ElementsAre(LeaseEntry::Item{3}, LeaseEntry::Item{4}));
+  ApplyNext();
+
+  log({5, 6});
+  ApplyNext();
+  scheduler_.RunFor(seconds(1));
+  EXPECT_THAT(unapplied_, IsEmpty());
+}
+
 TEST_F(LessorTest, IdIsGrantedAgainBeforeTheOldEndIsApplied_TheNewEndFollowsAtOnce) {
   holds_entries_ = true;
   Promote(seconds(0));
