@@ -60,6 +60,8 @@ class Session {
   // buffer is full.
   virtual bool congested(bool blocked) const = 0;
   virtual ConnectionLoad load() const = 0;
+  // Whether a stream, such as a watch, was waiting for its client at the last call, and the client has made no room since.
+  virtual bool FindStalledStream() { return false; }
   // Continues with the requests that have waited for their turn, or for memory.
   virtual void BeginTurn() = 0;
   // Asks the client to send no more requests, and becomes finished() when those that it has sent are answered.
@@ -109,6 +111,7 @@ class Connection final : public Flushable,
   void Established() { Disarm(); }
   ConnectionMemory& memory() { return memory_; }
   ConnectionLoad load() const;
+  bool FindStalledStream() { return session_ != nullptr && session_->FindStalledStream(); }
   // How much output a session may have ready for the socket: kOutputBytes, or less while memory is short.
   size_t output_bytes() const;
   // Of responses that the session has passed on, and the socket has not taken.

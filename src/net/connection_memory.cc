@@ -105,15 +105,29 @@ void ConnectionMemory::BeginInterval(const ConnectionLoad& load) {
   due_ = load.waiting < kLittleBytes ? 0 : std::min(load.waiting, kTakenBytes);
 }
 
+// A busy client can leave some of its streams unread for ever. It is disconnected only if the shortage has outlasted the
+// time limit, in which the clients that read nothing have gone. A reset of the stream would spare its other calls, but
+// there is no error code after which all clients resume a watch.
+bool ConnectionMemory::HasStalledStream(base::Nanos now, bool is_needed) {
+  if (!is_needed) {
+    looked_at_.reset();
+    return false;
+  }
+  if (looked_at_ && now - *looked_at_ < connection_.config().options.stall_limit + 2 * kInterval)
+    return false;
+  const bool found = connection_.FindStalledStream();
+  return std::exchange(looked_at_, now).has_value() && found;
+}
+
 void ConnectionMemory::OnTimer() {
   const ConnectionLoad load = connection_.load();
   if (!IsWatched(load)) return;
   const base::Nanos now = connection_.thread().Now();
   const bool urgent = budget().IsUrgent();
   const base::Nanos stall_limit = connection_.config().options.stall_limit / (urgent ? kUrgency : 1);
-  if (load.waiting < kLittleBytes || load.taken - taken_ >= due_) {
-    BeginInterval(load);
-  } else if (now - begun_ >= stall_limit && IsNeededByOthers(charge_, refused_)) {
+  const bool is_needed = IsNeededByOthers(charge_, refused_);
+  if (load.waiting < kLittleBytes || load.taken - taken_ >= due_) BeginInterval(load);
+  if ((is_needed && now - begun_ >= stall_limit) || HasStalledStream(now, is_needed)) {
     budget().Refuse(base::MemoryBudget::Refusal::kConnection);
     return connection_.Close();
   }

@@ -1,8 +1,8 @@
 // Charges the memory of one client connection to the budget of all calls (base/memory_budget.h), and asks the budget
 // whether the connection may have more. It keeps the connection's place in the queue of responses that wait.
 //
-// While memory is short, it closes a connection whose client does not read its responses, because nothing else frees
-// them.
+// While memory is short, it closes a connection whose client does not read its responses, or one of its streams, because
+// nothing else frees them.
 //
 // Thread: the connection's I/O thread. An EndedCall may be destroyed on any thread.
 #pragma once
@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 
 #include "base/clock.h"
 #include "base/memory_budget.h"
@@ -83,6 +84,7 @@ class ConnectionMemory final : private WheelTimer {
   base::MemoryBudget& Charged();
   bool IsWatched(const ConnectionLoad& load) const;
   void BeginInterval(const ConnectionLoad& load);
+  bool HasStalledStream(base::Nanos now, bool is_needed);
 
   Connection& connection_;
   base::MemoryCharge charge_;
@@ -96,6 +98,8 @@ class ConnectionMemory final : private WheelTimer {
   uint64_t taken_ = 0;
   uint64_t due_ = 0;
   uint64_t refused_ = 0;  // the answers that the budget had refused when the interval began
+  // The last look at the connection's streams, if others have needed memory ever since.
+  std::optional<base::Nanos> looked_at_;
 };
 
 // A response of `bytes` as the budget counts it.

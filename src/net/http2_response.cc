@@ -295,7 +295,14 @@ ssize_t Http2Response::Provide(size_t length, uint32_t* flags) {
   return static_cast<ssize_t>(n);
 }
 
+bool Http2Response::StaysStalled() {
+  const bool is_stalled = state_.waiting_bytes >= ConnectionMemory::kLittleBytes &&
+                          nghttp2_session_get_stream_remote_window_size(session_->frames(), id_) <= 0;
+  return std::exchange(state_.was_stalled, is_stalled) && is_stalled;
+}
+
 void Http2Response::MoveOut(OutBuffer& out, size_t length) {
+  state_.was_stalled = false;
   out_.MoveTo(out, length);
   if (state_.size_class == SizeClass::kStream) out_.Shrink();  // a stream may be idle for days
   Recount();

@@ -81,6 +81,8 @@ class Http2Response {
   // OnMemory makes them.
   size_t lacked_bytes() const;
   void OnMemory();
+  // Whether data wait for the stream's own window, as at the last call, and none were sent in between.
+  bool StaysStalled();
 
  private:
   void Recount();
@@ -121,6 +123,7 @@ class Http2Response {
     SizeClass size_class = SizeClass::kSmall;
     bool counts_by_size = false;
     bool lacks_memory = false;  // so to_make does not wait for the client
+    bool was_stalled = false;   // see StaysStalled
     bool is_http = false;
     bool head_sent = false;
     bool deferred = false;  // nghttp2 asks for data again only after nghttp2_session_resume_data

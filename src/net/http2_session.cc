@@ -291,6 +291,15 @@ ConnectionLoad Http2Session::load() const {
           .waiting = waiting_bytes_ + kFrameBytes * nghttp2_session_get_outbound_queue_size(frames_)};
 }
 
+bool Http2Session::FindStalledStream() {
+  bool found = false;
+  for (Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) {
+    // Other responses have an end, and a client may read a burst of them one after the other.
+    if (stream->call_.kind == CallKind::kLasting) found |= stream->response_.StaysStalled();
+  }
+  return found;
+}
+
 void Http2Session::EndLateRequests() {
   const base::Nanos now = connection_.thread().Now();
   for (Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) stream->EndIfLate(now);

@@ -34,6 +34,7 @@ class Http2Session final : public Session, public WheelTimer {
   bool finished() const override;
   bool congested(bool blocked) const override;
   ConnectionLoad load() const override;
+  bool FindStalledStream() override;
   void BeginTurn() override;
   void Drain() override;
   bool shunned() const override;

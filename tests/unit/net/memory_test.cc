@@ -413,6 +413,44 @@ TEST_F(Memory, ClientDoesNotRead_ClosedWhileEventsTakeMostOfTheMemory) {
   reader.AwaitPing();
 }
 
+// A client with a stream that has a MiB to send, and with other calls whose responses it reads.
+struct BusyClient : Http2Client {
+  explicit BusyClient(TestServer& server) : Http2Client(server) {
+    socket.Send(Frame(kWindow, 0, 0, std::string("\x70\0\0\0", 4)));
+    Begin(1, "/test.Echo/Chat");
+    SendData(1, GrpcMessage(std::string(kMiB, 'x')), false);
+  }
+  // False if the connection ends meanwhile.
+  bool Work(base::Nanos time, bool reads_stream) {
+    for (const auto end = std::chrono::steady_clock::now() + time; std::chrono::steady_clock::now() < end;) {
+      if (reads_stream) socket.Send(Frame(kWindow, 0, 1, std::string("\0\0\4\0", 4)));
+      Call(last_call += 2, "/test.Echo/Sized", "15000");
+      if (Finish(1) == 0) return false;
+      std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    }
+    return true;
+  }
+  uint32_t last_call = 1;
+};
+
+TEST_F(Memory, BusyClientDoesNotReadAStream_ClosedOnlyWhileMemoryIsShort) {
+  options_.stall_limit = std::chrono::seconds(1);
+  Start();
+  BusyClient client(*server_);
+  ASSERT_TRUE(client.Work(2 * options_.stall_limit, /*reads_stream=*/false));
+  other_.Set({.other = 40 * kMiB});
+  EXPECT_FALSE(client.Work(std::chrono::seconds(20), /*reads_stream=*/false));
+  EXPECT_EQ(budget_.refusals(Refusal::kConnection), 1u);
+}
+
+TEST_F(Memory, BusyClientReadsAStreamSlowly_StaysConnected) {
+  options_.stall_limit = std::chrono::seconds(1);
+  Start();
+  BusyClient client(*server_);
+  other_.Set({.other = 40 * kMiB});
+  EXPECT_TRUE(client.Work(3 * options_.stall_limit, /*reads_stream=*/true));
+}
+
 TEST_F(Memory, OnlyClientPausesWithinAHugeResponse_StaysConnected) {
   Start();
   Http2Client client(*server_);
