@@ -115,6 +115,7 @@ target_sources(kvctl_lib PRIVATE
   undo/selection.cc
   undo/source_flags.cc
   undo/undo_command.cc
+  undo/volume_guard.cc
   undo/way_back.cc
   output/yaml_printer.cc)
 target_link_libraries(kvctl_lib PRIVATE kvd_server_disk kvd_common_formats kvd_server_recovery kvd_storage)

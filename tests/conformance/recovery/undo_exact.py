@@ -179,13 +179,18 @@ def control_plane(scene):
     keys.put("/k/persistentvolumeclaims/shop/data", protobuf_object("PersistentVolumeClaim", "shop", "data"))
     keys.put_all({
         **lease("kube-system", "now"), **space("later"), **lease("later", "now"), **service("same-address"),
-        "/k/persistentvolumes/disk": protobuf_object("PersistentVolume", "", "disk"),
+        "/k/persistentvolumes/disk": protobuf_object("PersistentVolume", "", "disk", field(2, field(5, "Retain"))),
         "/k/secrets/shop/db": protobuf_object("Secret", "shop", "db", field(2, {"password": "new"}), uid="another"),
         "/k/example.com/leases/shop/car": json_object("Lease", "shop", "car", spec={}), "/k/deployments/shop/api": deployment(9)})
     keys.put("/k/masterleases/10.0.0.1", "running", keys.call("lease/grant", TTL=600)["ID"])
     order = list(scene.plan(*exactly("/k/", revision)))
     assert order[:2] == ["/k/persistentvolumes/disk", "/k/persistentvolumeclaims/shop/data"], order
     assert order.index("/k/replicasets/shop/web") < order.index("/k/pods/shop/web-1"), order
+
+    erasable = {"/k/persistentvolumes/new": protobuf_object("PersistentVolume", "", "new", field(2, field(5, "Delete")))}
+    code, said = scene.answer_after(lambda: keys.put_all(erasable), "yes\n", *exactly("/k/", revision), "--settle=0s")
+    assert code == 1 and "add --controllers-stopped" in said and keys.values("/k/persistentvolumeclaims/"), said
+    keys.delete(*erasable)
 
     reaction = {"/k/pods/shop/web-2": protobuf_object("Pod", "shop", "web-2")}
     orphan = {"/k/serviceaccounts/later/default": protobuf_object("ServiceAccount", "later", "default")}

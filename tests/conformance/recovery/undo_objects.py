@@ -182,15 +182,19 @@ def transactions(scene):
 
 
 def volumes(scene):
-    disk, old, new = "persistentvolumes/v", "persistentvolumeclaims/a/old", "persistentvolumeclaims/a/new"
+    held, disk = "persistentvolumeclaims/a/data", "persistentvolumes/v"
+    owner = ("apps/v1", "StatefulSet", "db")
 
-    def claim(name, **more):
-        return {f"persistentvolumeclaims/a/{name}": protobuf_object("PersistentVolumeClaim", "a", name, **more)}
+    def claim(**more):
+        return {held: protobuf_object("PersistentVolumeClaim", "a", "data", **more)}
 
-    def volume(holder, policy="Delete", name="v"):
-        reference = field(4, field(2, "a") + field(3, holder)) if holder else b""
-        spec = field(2, reference + field(5, policy))
-        return {f"persistentvolumes/{name}": protobuf_object("PersistentVolume", "", name, spec)}
+    def volume(policy="Delete", phase="Bound"):
+        reference = field(4, field(2, "a") + field(3, "data") + field(4, "PersistentVolumeClaim-data"))
+        rest = field(2, reference + field(5, policy)) + field(3, field(1, phase))
+        return {disk: protobuf_object("PersistentVolume", "", "v", rest)}
+
+    def database(**more):
+        return {"statefulsets/a/db": protobuf_object("StatefulSet", "a", "db", api="apps/v1", **more)}
 
     def refused(says, *flags, prefix=""):
         before = scene.keys.revision()
@@ -198,42 +202,40 @@ def volumes(scene):
         scene.undo("--exact", "--controllers-restarted", *flags, prefix=prefix, code=1, says=says)
         assert scene.keys.revision() == before
 
-    bound, rebound = claim("old") | volume("old"), claim("new") | volume("new")
-    later = claim("later") | volume("later", name="later")
-    written = scene.revisions(bound, rebound | later, "--exact")
-    assert written[disk] == written[old] == written[new], written
-    assert written["persistentvolumes/later"] <= written["persistentvolumeclaims/a/later"] < written[disk], written
-    written = scene.revisions(volume("", "Retain"), rebound, "--exact")
-    assert written[disk] == written[new], written
-    written = scene.revisions(bound, claim("old", uid="other") | volume("old", "Recycle"), "--exact")
-    assert written[disk] == written[old], written
-    written = scene.revisions(bound, claim("new") | volume("new", "Retain"), "--exact")
-    assert written[new] < written[old] <= written[disk], written
-    encrypted = dict.fromkeys(bound, sealed("key"))
-    assert scene.revisions(encrypted, encrypted | dict.fromkeys(later, sealed("key")), "--exact").keys() == later.keys()
-
-    owner = ("apps/v1", "StatefulSet", "db")
-    database = {"statefulsets/a/db": protobuf_object("StatefulSet", "a", "db", api="apps/v1")}
-    many = [{key: value for n in range(43) for key, value in (claim(f"{age}{n}") | volume(f"{age}{n}", name=str(n))).items()}
-            for age in ("old", "new")]
-    for then, now, says in ((volume(""), rebound, "bound to its deleted claim again"),
-                            (bound, rebound | claim("new", owner=owner) | database, "its claim has an owner"),
-                            (bound, bound | claim("old", owner=owner) | database, "its claim may lose its owner"),
-                            (bound | claim("old", owner=owner) | database, rebound, "must wait for an owner"),
-                            (encrypted, dict.fromkeys(rebound, sealed("key", "other")), "it is encrypted"),
-                            (encrypted, encrypted | {old: sealed("key", "adopted")} | database, "it is encrypted"),
-                            (*many, "too many volumes")):
+    bound, retained = claim() | volume(), claim() | volume("Retain")
+    owned, released = bound | claim(owner=owner) | database(), volume("Retain", "Released")
+    encrypted, failed = dict.fromkeys(bound, sealed("key")), volume(phase="Failed")
+    later = {"pods/a/later": protobuf_object("Pod", "a", "later")}
+    for then, now in ((bound, bound | later), (bound, released), (owned, {}), (retained, claim() | volume("Recycle")),
+                      (database(), owned), (encrypted, encrypted | later), (failed, failed | later)):
         scene.change(then, now)
-        refused(says)
-        scene.undo("--exact", "--controllers-stopped")
-        assert all(scene.keys.values(ROOT + key) for key in then.keys() & bound.keys())
-    scene.change(bound | {old: sealed("old")}, volume("old", "Retain") | {"secrets/a/b": sealed("new")})
-    assert scene.undo("--exact", code=1, says="its claim is left out")[disk] == "undecodable"
-    forced = scene.undo("--exact", "--force=undecodable", "--controllers-restarted")
-    assert forced.items() >= {disk: "overwrite", old: "create"}.items()
-    scene.change(bound, bound | later)
-    refused("Give it the policy Retain", "--controllers-stopped", prefix="persistentvolumeclaims/")
-    testing.step("a volume is reset together with the end of its claim, or the controllers must be stopped")
+        refused("add --controllers-stopped")
+        said = scene.cluster.kvctl("undo", f"--prefix={ROOT}", f"--to-revision={scene.revision}", "--exact", "--yes",
+                                   "--settle=0s", "--controllers-stopped").stdout
+        assert "compared: " in said and "--controllers" not in said.split("to take this back")[1], said
+    for then, now in ((retained, released | later), (database(), retained), (bound, bound)):
+        scene.change(then, now)
+        scene.undo("--exact")
+
+    space = {"namespaces/a": protobuf_object("Namespace", "", "a", deleting=True)}
+    for then in (volume(), bound | claim(deleting=True), bound | claim(uid="other"), bound | space, bound | claim(owner=owner),
+                 owned | database(deleting=True), owned | database(owner=DATABASE)):
+        scene.change(then, released)
+        refused("Choose an earlier state", "--controllers-stopped")
+        scene.undo("--exact", "--controllers-stopped", "--force=ownerMissing")
+    for then, now in ((encrypted, {disk: sealed("key", "retained")}), (encrypted | volume(), released)):
+        scene.change(then, now | {"secrets/a/b": sealed("key")})
+        refused("cannot read whether", "--controllers-stopped")
+        scene.undo("--exact", "--controllers-stopped", "--force=ownerMissing")
+    for lost in (held, "statefulsets/a/db"):
+        scene.change(owned | {lost: sealed("old")}, released | {"secrets/a/b": sealed("new")})
+        refused(f"leaves out {ROOT}{lost}", "--controllers-stopped")
+        scene.undo("--exact", "--controllers-stopped", "--force=undecodable,ownerMissing")
+    for prefix in ("persistentvolumeclaims/", "statefulsets/"):
+        other = {f"{prefix}a/other": json_object("Thing", "a", "other")}
+        scene.change(other, other | owned)
+        refused("the whole control plane", "--controllers-stopped", prefix=prefix)
+    testing.step("a control plane whose disks could be erased goes back only as a whole, and with its controllers stopped")
 
 
 def deleted_again(scene):

@@ -27,12 +27,6 @@ bool IsHeartbeat(const LiveObjects& live, const Selection& selection, const std:
 // Adds the keys that the earlier state lacks, and moves the deletions to the front of the plan and late items to its end.
 void AddDeletions(const LiveObjects& live, std::vector<Item> later, Plan& plan);
 
-// For a plan that has its deletions. Kubernetes erases a volume whose claim has gone, unless its policy is Retain. So this moves the
-// reset of such a volume into one transaction with the end of its claim, or sets plan.refusal where that is not enough.
-// Errors: those of the cluster and of the journals.
-absl::Status ProtectVolumes(const LiveCluster& cluster, LiveObjects& live, const PlanOptions& options,
-                            Plan& plan);
-
 // For a plan that has been written. A controller that had not yet seen the end of a namespace may have made objects in it,
 // which Kubernetes would never delete. This deletes them, and adds them to the plan. If the plan has deleted a namespace, it
 // first waits until `not_before`, a time of base::SteadyNow. Errors: those of the cluster.

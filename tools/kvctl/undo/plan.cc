@@ -138,10 +138,7 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
     if (item.writes() && !leases->at(item.put.lease)) DropLease(options, item);
   }
   if (absl::Status adapted = AdaptToKubernetes(live, selection, options, plan); !adapted.ok()) return adapted;
-  if (options.exact) {
-    AddDeletions(live, std::move(later), plan);
-    if (absl::Status safe = ProtectVolumes(cluster, live, options, plan); !safe.ok()) return safe;
-  }
+  if (options.exact) AddDeletions(live, std::move(later), plan);
   for (Item& item : plan.items) {
     if (item.is_object && item.changes()) item.resource = live.PlaceOf(item.key).RootAndResource();
   }

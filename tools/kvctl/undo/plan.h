@@ -59,7 +59,6 @@ struct Item {
   std::string merged = {};  // is written in place of the value of `put`, unless it is empty
   int64_t revision_written = 0;
   bool begins_family = true;  // false: it should be in one transaction with the item before it
-  bool is_joint = false;      // all such items must be in one transaction, see ProtectVolumes
   std::string resource = {};  // of an object, with the root of its control plane
   std::string note = {};
 
@@ -87,7 +86,6 @@ struct Plan {
   // Objects that a garbage collector which has seen their deletion may delete again, and a claim among them.
   size_t collectable = 0;
   std::string collectable_claim;
-  std::string refusal;  // why the plan must not be written; empty if it may be
 };
 
 // Does nothing if `why` is empty.

@@ -62,12 +62,6 @@ class Batches {
       const Batch batch = Next(done);
       absl::Status sent = send(batch);
       if (!sent.ok() && !IsTooLarge(sent)) return sent;
-      if (!sent.ok() && batch.front()->is_joint) {
-        return absl::FailedPreconditionError(base::StrCat(
-            sent.message(),
-            ": volumes and their claims need one transaction. Stop kube-controller-manager on each node "
-            "until the undo is complete, and add --controllers-stopped"));
-      }
       if (!sent.ok() && batch.size() > 1) {
         Shrink(batch, sent);
         continue;
@@ -79,22 +73,18 @@ class Batches {
   }
 
  private:
-  // Ends with a whole family if it can. Deletions are not mixed with puts, which a limit may refuse, unless they are joint.
+  // Ends with a whole family if it can. Deletions are not mixed with puts, which a limit may refuse.
   //
   // No two families in it have the same resource. The API server ends a watch that cannot keep up, even within a revision. Its
   // client goes on after the last revision that it has seen, and so never learns of the other objects of that revision.
   Batch Next(size_t begin) const {
     size_t end = begin + 1;
-    if (items_[begin]->is_joint) {
-      while (end < items_.size() && items_[end]->is_joint) ++end;
-      return Batch(items_).subspan(begin, end - begin);
-    }
     size_t family = 0;
     std::map<std::string_view, size_t> family_of = {{items_[begin]->resource, family}};
     for (size_t bytes = BytesOfItem(*items_[begin]); end < items_.size() && end - begin < most_keys_; ++end) {
       bytes += BytesOfItem(*items_[end]);
       if (bytes > most_bytes_ || items_[end]->writes() != items_[begin]->writes()) break;
-      if (items_[end]->is_late != items_[begin]->is_late || items_[end]->is_joint) break;
+      if (items_[end]->is_late != items_[begin]->is_late) break;
       if (items_[end]->begins_family) ++family;
       if (purpose_ == Purpose::kCheck || items_[end]->resource.empty()) continue;
       if (family_of.try_emplace(items_[end]->resource, family).first->second != family) break;

@@ -23,6 +23,7 @@
 #include "undo/plan_writer.h"
 #include "undo/settle.h"
 #include "undo/source_flags.h"
+#include "undo/volume_guard.h"
 #include "undo/way_back.h"
 
 namespace kvd::ctl {
@@ -215,6 +216,13 @@ class UndoCommand final : public Command {
     return absl::OkStatus();
   }
 
+  Exit GuardVolumes(const Plan& plan) const {
+    const SourceContext& context = source_.context();
+    const absl::Status safe = CheckVolumes(*context.cluster, context.selection, options_, plan);
+    if (safe.ok()) return Success();
+    return Fail(kExitError, base::StrCat(dry_run_ ? "" : "nothing was written: ", safe.message()));
+  }
+
   void AddAdvice(Plan& plan) {
     // The search reads the source a second time, and a whole control plane has no dependents outside.
     if (const absl::Status added = options_.exact ? absl::OkStatus() : AddDependents(source_, options_, plan);
@@ -226,7 +234,8 @@ class UndoCommand final : public Command {
       plan.warnings.emplace_back(
           "this deletion has been undone before. For a later loss, take --to-revision from `kvctl history "
           "--kind delete`");
-    if (dry_run_ && !plan.refusal.empty()) plan.warnings.push_back(plan.refusal);
+    if (const Exit unsafe = dry_run_ ? GuardVolumes(plan) : Success(); !unsafe.ok())
+      plan.warnings.push_back(unsafe.message);
     if (plan.collectable > 0 && !restarted_) {
       plan.warnings.push_back(base::StrCat("the garbage collector remembers deleted owners, and may delete ",
                                            plan.collectable, " of these objects again. ", kRestartStep,
@@ -335,7 +344,7 @@ class UndoCommand final : public Command {
     const absl::Status allowed = options_.exact ? CheckPermissions(cluster, source_.context().selection)
                                                 : CheckPermissions(cluster, plan);
     if (!allowed.ok()) return ExitOf(allowed);
-    if (!plan.refusal.empty()) return Fail(kExitError, "nothing was written: " + plan.refusal);
+    if (Exit unsafe = GuardVolumes(plan); !unsafe.ok()) return unsafe;
     if (!plan.collectable_claim.empty() && !restarted_) {
       return Fail(
           kExitError,
@@ -345,6 +354,8 @@ class UndoCommand final : public Command {
               ", and with it its volume. Restart kube-controller-manager, and add --controllers-restarted"));
     }
     if (Exit refused = Ask(session, keys, CountItems(plan, Action::kDelete)); !refused.ok()) return refused;
+    // The first volume may have come while the question was open.
+    if (Exit unsafe = yes_ ? Success() : GuardVolumes(plan); !unsafe.ok()) return unsafe;
     if (Exit failed = options_.exact ? ShowWayBack(session, plan) : Recheck(session, plan); !failed.ok())
       return failed;
     Progress progress(session.terminal(), "writing", bytes);
