@@ -55,11 +55,11 @@ class Scene:
         return {entry["key"].removeprefix(ROOT): entry["action"] for entry in json.loads(done.stdout or "{}").get("keys", [])}
 
     def revisions(self, then, now, *flags):
-        """key -> the revision in which the undo has changed it"""
+        """key -> the revision in which the undo has first changed it"""
         self.change(then, now)
         self.revision, earlier = self.keys.revision() + 1, self.revision
         self.undo("--controllers-restarted", f"--to-revision={earlier}", *flags)
-        return {change["key"].removeprefix(ROOT): change["revision"] for change in self.history(ROOT, "--prefix")}
+        return {change["key"].removeprefix(ROOT): change["revision"] for change in reversed(self.history(ROOT, "--prefix"))}
 
     def history(self, *flags):
         return json.loads(self.cluster.kvctl("history", "-w", "json", f"--rev={self.revision}", *flags).stdout)
@@ -156,6 +156,11 @@ def transactions(scene):
         return {f"replicasets/a/{name}": protobuf_object("ReplicaSet", "a", name, field(2, field(1, replicas)), "apps/v1",
                                                          ("apps/v1", "Deployment", "web"))}
 
+    def check_repeated(resource):
+        records = scene.keys.records(ROOT + resource).values()
+        assert len({record["mod_revision"] for record in records}) == 3, records
+        assert sorted(record["version"] for record in records) == ["1", "2", "2"], records
+
     live = {"secrets/b/live": sealed("key")}
     kinds = [three("configmaps", lambda name: protobuf_object("ConfigMap", "a", name)), three("secrets", lambda _: sealed("key")),
              three("example.com/things", lambda name: json_object("Thing", "a", name))]
@@ -175,10 +180,14 @@ def transactions(scene):
     claims = three("persistentvolumeclaims", lambda name: protobuf_object("PersistentVolumeClaim", "a", name, owner=owner))
     written = revisions(members | pods | claims, {}, "--exact")
     assert len({written[key] for key in members | claims}) == 1 and len({written[key] for key in pods}) == 3, written
-    for family in (members | dict.fromkeys(claims, sealed("key")), kinds[1] | {"example.com/databases/a/db": sealed("key")}):
+    check_repeated("persistentvolumeclaims/")
+    assert scene.keys.values(ROOT + "persistentvolumeclaims/") == {ROOT + key: value for key, value in claims.items()}
+    for family, resource in ((members | dict.fromkeys(claims, sealed("key")), "persistentvolumeclaims/"),
+                             (kinds[1] | {"example.com/databases/a/db": sealed("key")}, "secrets/a/")):
         written = revisions(live | family, live)
         assert len({written[key] for key in family}) == 1, written
-    testing.step("objects of one resource get their own revisions, unless they must come with their owner")
+        check_repeated(resource)
+    testing.step("objects of one resource get their own revisions, also after they have come with their owner")
 
 
 def volumes(scene):

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -153,6 +154,7 @@ class BatchWriter {
                    [](const Item* item) { return item->changes(); });
       if (items.empty()) return absl::OkStatus();
       absl::Status sent = options_.exact ? SendExactly(items) : Send(items);
+      if (sent.ok()) NoteSiblings(items);
       if (!Says(sent, Error::kLeaseNotFound)) return sent;
       const absl::StatusOr<bool> found = DropLostLeases(items);
       if (!found.ok()) return found.status();
@@ -160,7 +162,29 @@ class BatchWriter {
     }
   }
 
+  // A client can miss each object that has shared a revision with an earlier one of its resource, see Batches::Next. So these get
+  // one more revision each, with the same bytes. An object that has changed meanwhile has such a revision already.
+  absl::Status RepeatSiblings() const {
+    for (Item* item : siblings_) {
+      TxnRequest request;
+      AddCompare(item->key, Compare::EQUAL, item->revision_written, request);
+      if (absl::Status added = AddPut(*item, request); !added.ok()) return added;
+      TxnResponse response;
+      if (absl::Status sent = SendTxn(cluster_.client(), request, &response); !sent.ok()) return sent;
+      if (response.succeeded()) item->revision_written = response.header().revision();
+    }
+    return absl::OkStatus();
+  }
+
  private:
+  void NoteSiblings(const std::vector<Item*>& written) {
+    std::set<std::string_view> resources;
+    for (Item* item : written) {
+      if (item->writes() && !item->resource.empty() && !resources.insert(item->resource).second)
+        siblings_.push_back(item);
+    }
+  }
+
   absl::Status Send(const std::vector<Item*>& items) {
     // A single key is not nested, so that its request is as small as it can be. The compare still makes it
     // larger than a plain put.
@@ -227,6 +251,7 @@ class BatchWriter {
 
   const LiveCluster& cluster_;
   const PlanOptions& options_;
+  std::vector<Item*> siblings_;
 };
 
 }  // namespace
@@ -279,10 +304,12 @@ absl::Status WritePlan(const LiveCluster& cluster, const PlanOptions& options, P
     if (written.ok()) on_progress(batch.size(), bytes);
     return written;
   };
-  return Batches(plan, Batches::Purpose::kWrite).SendAll(send, [](Item& item) {
+  const absl::Status sent = Batches(plan, Batches::Purpose::kWrite).SendAll(send, [](Item& item) {
     item.action = Action::kTooLarge;
     item.note = base::StrCat("fits with --max-request-bytes=", BytesOfItem(item) + kRequestSpareBytes);
   });
+  // Last, because the rest of a family that is too large for one transaction must follow at once.
+  return sent.ok() ? writer.RepeatSiblings() : sent;
 }
 
 }  // namespace kvd::ctl::undo
