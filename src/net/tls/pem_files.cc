@@ -208,8 +208,11 @@ absl::Status CheckPemText(PemInput input) {
     return Unusable(
         input.name,
         "not PEM text: it has a zero byte; save UTF-16 as UTF-8, or convert DER or PKCS #12 to PEM");
+  int previous = 0;
   for (const auto& [line, number] : PemLines(input.text)) {
-    const bool is_frame = absl::StartsWith(absl::StripLeadingAsciiWhitespace(line), "-----");
+    // Other text may stand between an END and the next BEGIN, such as the two characters \n of a script.
+    const bool follows_end = std::exchange(previous, number) == number;
+    const bool is_frame = follows_end || absl::StartsWith(absl::StripLeadingAsciiWhitespace(line), "-----");
     if (is_frame && absl::StrContains(line, "-----BEGIN ") && TypeIn(line).empty()) {
       return Unusable(
           input.name, "line ", number,

@@ -51,6 +51,7 @@ def bad_renewals():
                 (files.cert, "not 127.0.0.1", lambda: files.use(pki.Certificate("far", root, [pki.names("IP:10.0.0.1")]))),
                 (files.key, "does not match", lambda: replace(files.cert, leaf(root).pem)),
                 (files.ca, "empty", lambda: replace(files.ca, b"")),
+                (files.ca, "line of its own", lambda: replace(files.ca, ca().pem.rstrip() + rb"\n" + root.pem)),
                 (files.crl, "no such file", files.crl.unlink),
                 (member.for_clients.key, "no such file", member.for_clients.key.unlink)):
             before = {one: one.read_bytes() for one in (files.cert, files.key, path)}
