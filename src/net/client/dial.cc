@@ -117,7 +117,7 @@ void Dial::OnConnected() {
   if (!tunnel) return ShakeHands();
   OpenTunnel(plain_, *route_.proxy, server_, [self = shared_from_this()](const absl::Status& status) {
     if (!self->done_) return;
-    if (!status.ok()) return self->Finish(status);
+    if (!status.ok()) return self->Finish(kNoTunnel.Mark(base::Prefixed("proxy: ", status)));
     self->ShakeHands();
   });
 }

@@ -7,10 +7,14 @@
 #include <functional>
 
 #include "absl/status/status.h"
+#include "base/cause.h"
 #include "net/client/http_client.h"
 #include "net/transport.h"
 
 namespace kvd::net {
+
+// The proxy has opened no tunnel. That tells neither whether the server runs, nor whether it accepts a certificate.
+inline constexpr base::Cause kNoTunnel{"no-tunnel"};
 
 // `socket` is connected to the proxy, and must exist until `done` is called or destroyed. Closing it ends the
 // exchange. Errors: kPermissionDenied if the proxy refuses the user or the server, otherwise kUnavailable.

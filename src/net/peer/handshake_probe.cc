@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/cause.h"
+#include "net/client/tunnel.h"
 #include "net/peer/peer_core.h"
 #include "net/tls/tls_checks.h"
 
@@ -19,7 +20,7 @@ constexpr base::Nanos kHandshakeRetry = std::chrono::seconds(2);
 
 bool IsTlsRefusal(const absl::Status& result) {
   return absl::IsUnavailable(result) && !base::kConnectionRefused.Of(result) &&
-         !base::kUnreachable.Of(result);
+         !base::kUnreachable.Of(result) && !kNoTunnel.Of(result);
 }
 
 void HandshakeProbe::RunIfDue(PeerCore& core, const std::string& url, base::Nanos now) {

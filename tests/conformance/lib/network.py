@@ -102,6 +102,8 @@ class Proxy:
 
     def __init__(self, refuses=False):
         self.refuses = refuses
+        self.fails = False  # as if it could not reach the servers
+        self.failures = 0
         self.ways = set()
         self.paths = set()
         self.listener = socket.create_server(("127.0.0.1", 3128))
@@ -135,6 +137,10 @@ class Proxy:
         fields = http.client.parse_headers(reader)
         if self.refuses or fields["Proxy-Authorization"] != "Basic " + base64.b64encode(b"user:p@ss").decode():
             client.sendall(b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nAsk your administrator to remove the rule.")
+            return
+        if self.fails:
+            client.sendall(b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\n\r\n")
+            self.failures += 1
             return
         url = urllib.parse.urlsplit("//" + target if method == "CONNECT" else target)
         with self._connect("CONNECT" if method == "CONNECT" else "forward", url.hostname, url.port) as server:

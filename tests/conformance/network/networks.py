@@ -497,6 +497,21 @@ def proxy_refuses_the_members(net):
     return "joins" if second.has("k") else "stays out"
 
 
+@setup("serves")
+def proxy_fails_for_members_with_tls(net):
+    proxy = Proxy()
+    servers = secure_cluster(net, "IP:192.0.2.{n}", "--peer-skip-client-san-verification",
+                             environment={"HTTPS_PROXY": Proxy.login})
+    assert outcome(*servers) == "serves"
+    if net.runs_kvd:
+        proxy.fails = True
+        os.utime("m1.pem")  # the member then tries a new connection
+        wait_until("the member has tried several times", lambda: proxy.failures >= 3, PATIENCE)
+        verdict = servers[0].call("kvd/problems", {"with_verdict": True}, PATIENCE)["verdict"]
+        assert "peerTlsFails" not in str(verdict) and "trusted CAs" not in str(verdict), verdict
+    return outcome(*servers)
+
+
 # A slow link.
 
 def catch_up_slowly(net, rate, entries):
