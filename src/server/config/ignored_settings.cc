@@ -58,12 +58,15 @@ void RefuseHidden(const std::string& given, const Flag& flag, Draft& draft) {
                             " into the file with that value, or remove ", given));
 }
 
-void CheckUnknownVariable(const std::string& name, Draft& draft) {
+void CheckUnknownVariable(const std::string& name, std::string_view value, Draft& draft) {
+  if (value.empty()) return;
   const std::string_view word = std::string_view(name).substr(name.find('_') + 1);
   for (const Flag& flag : FlagTable()) {
     if (!IsProtective(flag) || !IsMisspelled(word, flag.name, kLettersPerMistakeInVariable) ||
         !IsAtDefault(flag, draft))
       continue;
+    // A value that is the default loses nothing, as in ETCD_AUTOTLS=false.
+    if (Draft changed = draft; SetFlag(flag, value, changed).ok() && IsAtDefault(flag, changed)) continue;
     return draft.Refuse(base::StrCat(name, " is unknown, so --", Resolve(flag).name,
                                      " would not be set; correct or remove the variable"));
   }
@@ -112,7 +115,7 @@ void CheckHiddenByFile(const std::map<std::string, std::string>& arguments, cons
       {"variables have no effect beside --config-file; put them into the file", {{"settings", ignored}}});
 }
 
-void CheckUnknownNames(Draft& draft) {
+void CheckUnknownNames(const Variables& variables, Draft& draft) {
   const bool is_archive_plain =
       !draft.config.backup_to.empty() && draft.config.backup_encryption_key_file.empty();
   for (const Notice& warning : draft.warnings) {
@@ -122,7 +125,7 @@ void CheckUnknownNames(Draft& draft) {
         draft.Refuse(base::StrCat(name, " is unknown, so the archive would not be encrypted; set ",
                                   "backup-encryption-key-file, or remove ", name));
       } else if (field != "key") {
-        CheckUnknownVariable(name, draft);
+        CheckUnknownVariable(name, WithoutBlanks(variables.Value(name)), draft);
       }
     }
   }

@@ -25,6 +25,6 @@ bool IsMisspelled(std::string_view word, std::string_view name, size_t letters_p
 void CheckHiddenByFile(const std::map<std::string, std::string>& arguments, const Variables& variables,
                        const HostAccess& host_access, Draft& draft);
 // Looks at the unknown keys and variables that the warnings of `draft` name.
-void CheckUnknownNames(Draft& draft);
+void CheckUnknownNames(const Variables& variables, Draft& draft);
 
 }  // namespace kvd::server::config_internal

@@ -206,7 +206,7 @@ ParseResult Parser::Run(Protection protection) {
   const size_t problems_of_reading = draft_.problems.size();
   if (has_settings) {
     Finish(draft_, host_access_);
-    CheckUnknownNames(draft_);
+    CheckUnknownNames(variables_, draft_);
     for (Problem& problem : FindProblems(draft_.config)) draft_.problems.push_back(std::move(problem));
     ReportWithoutEffect(draft_);
     if (only_check) result_.settings = EffectiveSettings(draft_);

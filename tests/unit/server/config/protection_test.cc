@@ -182,5 +182,12 @@ TEST(Protection, MisspelledVariable_IsRefusedButThoseOfOtherProgramsAreNot) {
             "");
 }
 
+TEST(Protection, MisspelledVariable_IsRefusedOnlyIfItsValueWouldChangeTheSetting) {
+  for (const char* variable : {"ETCD_CIPHER_SUITE=", "ETCD_CIPHER_SUITE= \r", "ETCD_PEER_AUTOTLS=false"})
+    EXPECT_EQ(RefusalOf("", {variable}), "") << variable;
+  for (const char* variable : {"ETCD_PEER_AUTOTLS=true", "ETCD_PEER_AUTOTLS=on", "ETCD_BACKUPRETENTION=0"})
+    EXPECT_THAT(RefusalOf("", {variable}), HasSubstr("would not be set")) << variable;
+}
+
 }  // namespace
 }  // namespace kvd::server
