@@ -13,6 +13,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "net/client/routes.h"
 #include "net/peer/handshake_probe.h"
 #include "net/startup/blocking_loop.h"
 #include "server/archive/target.h"
@@ -94,6 +95,23 @@ std::vector<Member> MembersOf(const Config& config) {
   return InitialMembers(config).value_or(stored);
 }
 
+// Only a warning, because the proxy may be meant for the members. Often it is meant for other programs of the machine.
+void WarnOfProxy(const Config& config) {
+  const std::vector<std::string> own_urls = ToStrings(config.advertise_peer_urls);
+  const std::shared_ptr<net::Routes> routes = PeerRoutes(config);
+  for (const Member& member : MembersOf(config)) {
+    for (const std::string& url : member.peer_urls) {
+      const absl::StatusOr<net::HttpUrl> server = net::ParseHttpUrl(url);
+      if (!server.ok() || std::ranges::count(own_urls, url) > 0) continue;
+      const net::Route route = routes->Choose(*server);
+      if (!route.proxy) continue;
+      PrintLine("warning: ", base::StrCat("this member connects to ", url, " only through the proxy ",
+                                          route.proxy->url.HostAndPort(),
+                                          "; if the proxy cannot reach that member, list it in NO_PROXY"));
+    }
+  }
+}
+
 // Whether one of the other members accepts this member's certificate. Nothing if none responds.
 std::optional<bool> AnyMemberAccepts(const Config& config, const std::vector<Member>& members,
                                      const std::shared_ptr<const net::TlsContext>& tls) {
@@ -140,6 +158,7 @@ std::vector<std::string> ProblemsOfPeerCertificate(const Config& config) {
 std::vector<absl::Status> CheckMachine(const Config& config, MakeDiskOptions disk_options) {
   std::vector<absl::Status> results = CheckNamedFiles(config);
   WarnOfClientUrls(config);
+  WarnOfProxy(config);
   // The settings are often checked before a restart, for which the running member is no obstacle.
   if (CheckNoMemberRuns(config, base::PosixFileSystem()).ok()) {
     for (absl::Status& result : CheckStoppedMember(config, disk_options))

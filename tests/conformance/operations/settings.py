@@ -55,6 +55,15 @@ def check_before_the_first_start(member):
     assert re.search("^name: piped +# /dev/stdin:1", piped.stdout, re.MULTILINE), piped
 
 
+def check_names_the_proxy(member):
+    other = "http://192.0.2.2:2380"
+    for exempt, is_named in (("", True), ("192.0.2.0/24", False)):
+        done = check(member, f"--initial-cluster=m0={member.peer_url},m1={other}", HTTP_PROXY="user:hunter2@127.0.0.1:3128",
+                     NO_PROXY=exempt)
+        assert done.returncode == 0 and "hunter2" not in done.stdout + done.stderr, done
+        assert (f"{other} only through the proxy 127.0.0.1:3128" in done.stderr) == is_named, done.stderr
+
+
 def data_directory_stays(member):
     """Odd forms of settings do not lead to another data directory."""
     with tempfile.TemporaryDirectory() as directory:
@@ -178,6 +187,7 @@ def main():
     with contextlib.closing(Cluster(args.implementation, 1)) as cluster:
         member = cluster.members[0]
         check_before_the_first_start(member)
+        check_names_the_proxy(member)
         data_directory_stays(member)
         member.start()
         member.wait_healthy()
