@@ -64,8 +64,9 @@ absl::Status ReadOwnData(const Config& config, MemberDisk& disk, StartFacts& fac
   if (!lost_log.ok()) return lost_log.status();
   facts.lost_log = *lost_log;
   if (!config.force_new_cluster) return absl::OkStatus();
-  const absl::StatusOr<std::string> mark =
-      base::ReadFile(fs, MemberPath(config.data_dir, file_name::kForced));
+  absl::StatusOr<std::string> mark = base::ReadFile(fs, MemberPath(config.data_dir, file_name::kForced));
+  // A refused start as root leaves a file that the member's own user cannot read.
+  if (absl::IsPermissionDenied(mark.status())) mark = std::string(kRefusedMark);
   facts.was_forced = mark.ok();
   facts.was_refused = mark.value_or("") == kRefusedMark;
   return absl::IsNotFound(mark.status()) ? absl::OkStatus() : mark.status();

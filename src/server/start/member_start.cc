@@ -45,11 +45,12 @@ absl::Status CheckFirstStart(const Config& config) {
 
 absl::Status SetForcedMark(const Config& config, base::FileSystem& fs, bool is_wanted) {
   const std::string path = MemberPath(config.data_dir, file_name::kForced);
-  const absl::StatusOr<std::string> mark = base::ReadFile(fs, path);
-  if (!mark.ok() && !absl::IsNotFound(mark.status())) return mark.status();
-  if (is_wanted)
+  if (is_wanted) {
+    const absl::StatusOr<std::string> mark = base::ReadFile(fs, path);
     return mark.ok() && mark->empty() ? absl::OkStatus() : base::WriteFileAtomically(fs, path, "");
-  if (!mark.ok()) return absl::OkStatus();
+  }
+  const absl::StatusOr<bool> exists = fs.Exists(path);
+  if (!exists.value_or(false)) return exists.status();
   const absl::Status removed = fs.Remove(path);
   return removed.ok() ? fs.SyncDir(config.MemberDir()) : removed;
 }

@@ -14,7 +14,7 @@ import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
-from lib.cluster import Cluster, free_port, wait_until
+from lib.cluster import Cluster, Implementation, Member, free_port, wait_until
 from lib.releases import released_etcd
 
 FORCE = "--force-new-cluster"
@@ -206,7 +206,39 @@ def forgotten_force(args, others):
         testing.step(f"beside {others.name}: refused while the others have a leader, and not beside a minority")
 
 
+class Service(Member):
+    """Runs as an ordinary user, unless an operator starts it by hand."""
+    by_hand = False
+
+    def command(self):
+        as_user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", "--pdeathsig=keep"]
+        return ([] if self.by_hand else as_user) + super().command()
+
+
+def refused_as_root(args):
+    cluster = Cluster(Implementation("kvd", binary=args.implementation.binary))
+    # The user may have no access to the build's directory.
+    cluster.implementation.binary = shutil.copy(args.implementation.binary, cluster.directory)
+    cluster.found([Service(cluster, f"m{i}") for i in range(3)])
+    give_away(cluster.directory)
+    with cluster:
+        member = cluster.members[0]
+        for flags in [], [FORCE, "--skip-start-checks=leader"]:
+            member.stop()
+            member.by_hand = True
+            refuses(member, [FORCE], "would split the cluster", watched=f"{member.data_dir}/member/wal")
+            member.by_hand = False
+            refuses(member, [FORCE], "left from the previous start", watched=member.data_dir)
+            start(member, *flags)
+            has_one_owner(member.data_dir)
+    testing.step("a forced start that was refused to root does not lock the member's own user out")
+
+
 def force(args):
+    if os.geteuid() == 0:
+        refused_as_root(args)
+    else:
+        testing.skip_part("only root can start a member as another user")
     for others in (args.implementation, released_etcd("3.5")):
         forgotten_force(args, others)
     with Cluster(args.implementation, 3) as cluster:
