@@ -215,8 +215,10 @@ def volumes(scene):
     owned, released = bound | claim(owner=owner) | database(), volume("Retain", "Released")
     encrypted, failed = dict.fromkeys(bound, sealed("key")), volume(phase="Failed")
     later = {"pods/a/later": protobuf_object("Pod", "a", "later")}
+    hidden_owner = owned | dict.fromkeys(database(), sealed("key"))
     for then, now in ((bound, bound | later), (bound, released), (owned, {}), (retained, claim() | volume("Recycle")),
-                      (database(), owned), (encrypted, encrypted | later), (failed, failed | later)):
+                      (database(), owned), (encrypted, encrypted | later), (failed, failed | later),
+                      (hidden_owner, hidden_owner | later)):
         scene.change(then, now)
         refused("add --controllers-stopped")
         said = scene.cluster.kvctl("undo", f"--prefix={ROOT}", f"--to-revision={scene.revision}", "--exact", "--yes",
@@ -232,10 +234,17 @@ def volumes(scene):
         scene.change(then, released)
         refused("Choose an earlier state", "--controllers-stopped")
         scene.undo("--exact", "--controllers-stopped", "--force=ownerMissing")
-    for then, now in ((encrypted, {disk: sealed("key", "retained")}), (encrypted | volume(), released)):
+    for then, now in ((encrypted, {disk: sealed("key", "retained")}), (encrypted | volume(), released),
+                      (hidden_owner, released), (bound | dict.fromkeys(space, sealed("key")), released)):
         scene.change(then, now | {"secrets/a/b": sealed("key")})
         refused("cannot read whether", "--controllers-stopped")
         scene.undo("--exact", "--controllers-stopped", "--force=ownerMissing")
+    scene.change(hidden_owner | {"persistentvolumes/w": volume()[disk].replace(b"data", b"gone")}, hidden_owner | released)
+    refused("persistentvolumes/w. In that state, its claim has gone", "--controllers-stopped")
+    planes = {f"{name}/{key}": value for name in "xy" for key, value in (bound | {
+        "namespaces/kube-system": protobuf_object("Namespace", "", "kube-system")}).items()}
+    scene.change(planes, planes | {f"{name}/{key}": value for name in "xy" for key, value in later.items()})
+    refused(f"of every control plane in the prefix {ROOT} ")
     for lost in (held, "statefulsets/a/db"):
         scene.change(owned | {lost: sealed("old")}, released | {"secrets/a/b": sealed("new")})
         refused(f"leaves out {ROOT}{lost}", "--controllers-stopped")

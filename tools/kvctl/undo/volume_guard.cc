@@ -67,6 +67,7 @@ class VolumeGuard {
       return base::StrCat("So --exact needs the prefix of the whole control plane, ", Printable(root_),
                           ". For a part of it, use --overwrite instead, and delete with kubectl");
     }
+    std::string_view unknown;  // is named only if no volume is doomed, because one flag overrides both
     for (const auto& [key, item] : state_) {
       if (item->action == Action::kUndecodable) {
         return base::StrCat("So --exact must put all objects back, but it leaves out ", Printable(key),
@@ -74,38 +75,39 @@ class VolumeGuard {
                             "add --force=undecodable");
       }
       if (!key.starts_with(volumes_) || options_.forced.contains(Action::kOwnerMissing)) continue;
-      if (std::string why = WhyDoomed(*item); !why.empty()) {
+      stays_.clear();
+      met_unreadable_ = false;
+      if (IsDoomed(*item)) {
         example_ = key;
-        return why;
+        return "In that state, its claim has gone or is about to go. Choose an earlier state, or add "
+               "--force=ownerMissing if such disks may be erased";
       }
+      if (met_unreadable_ && item->action == Action::kOverwrite) unknown = key;
+    }
+    if (!unknown.empty()) {
+      example_ = unknown;
+      return "It has changed since, and kvctl cannot read whether its claim, or that claim's owner or "
+             "namespace, was being deleted in that state. If none was, add --force=ownerMissing";
     }
     if (options_.controllers_stopped) return "";
-    return "Stop kube-controller-manager on each node of this control plane until the undo is complete, and "
-           "add --controllers-stopped";
+    return base::StrCat("Stop kube-controller-manager on each node of every control plane in ",
+                        selection.description(),
+                        " until the undo is complete, and add --controllers-stopped");
   }
 
   // The earlier state may have caught the volume on its way to being erased, and somebody may have saved the disk since.
-  std::string WhyDoomed(const Item& item) {
+  bool IsDoomed(const Item& item) {
     const Node volume = Earlier(item.key);
-    if (!IsErasable(volume)) return "";
+    if (!IsErasable(volume)) return false;
     const Node& claim = volume["spec"]["claimRef"];
     const std::string& space = claim["namespace"].text;
     const std::string key = base::StrCat(root_, "persistentvolumeclaims/", space, "/", claim["name"].text);
-    if (item.action == Action::kOverwrite &&
-        (volume.children.empty() || (state_.contains(key) && Earlier(key).children.empty()))) {
-      return "It has changed since, and kvctl cannot read whether its claim was being deleted in that state. "
-             "If no "
-             "claim was, add --force=ownerMissing";
-    }
     // Without a claim, or Kubernetes has been failing to erase it ever since.
     if (claim["uid"].text.empty() ||
         (item.action == Action::kEqual && volume["status"]["phase"].text != "Bound"))
-      return "";
-    if (Stays(key, claim["uid"].text) &&
-        !HasDeletionTimestamp(Earlier(base::StrCat(root_, "namespaces/", space))))
-      return "";
-    return "In that state, its claim has gone or is about to go. Choose an earlier state, or add "
-           "--force=ownerMissing if such disks may be erased";
+      return false;
+    return !Stays(key, claim["uid"].text) ||
+           HasDeletionTimestamp(Earlier(base::StrCat(root_, "namespaces/", space)));
   }
 
   // Whether the earlier state has the object, and shows no sign that it or its owners are being deleted.
@@ -132,7 +134,9 @@ class VolumeGuard {
     if (item == state_.end()) return {};
     const absl::StatusOr<std::string> value = item->second->Value();
     status_.Update(value.status());
-    return DecodeOrEmpty(value.value_or(""));
+    Node object = DecodeOrEmpty(value.value_or(""));
+    met_unreadable_ |= object.children.empty();
+    return object;
   }
 
   LiveObjects& live_;
@@ -140,6 +144,7 @@ class VolumeGuard {
   const std::string root_, volumes_;
   std::map<std::string_view, const Item*> state_;              // the items that the earlier state has
   std::map<std::pair<std::string, std::string>, bool> stays_;  // by key and UID
+  bool met_unreadable_ = false;                                // in the check of the present volume
   std::string example_;                                        // the volume that a refusal names
   absl::Status status_;
 };
