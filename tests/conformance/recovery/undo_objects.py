@@ -245,6 +245,12 @@ def volumes(scene):
         "namespaces/kube-system": protobuf_object("Namespace", "", "kube-system")}).items()}
     scene.change(planes, planes | {f"{name}/{key}": value for name in "xy" for key, value in later.items()})
     refused(f"of every control plane in the prefix {ROOT} ")
+    unsure = planes | {f"x/{key}": value for key, value in hidden_owner.items()}
+    rescued = unsure | {f"{name}/{disk}": released[disk] for name in "xy"}
+    scene.change(unsure, rescued)
+    refused(f"x/{disk}. It has changed since", "--controllers-stopped")
+    scene.change(unsure | {f"y/{held}": claim(deleting=True)[held]}, rescued)
+    refused(f"y/{disk}. In that state, its claim has gone", "--controllers-stopped")
     for lost in (held, "statefulsets/a/db"):
         scene.change(owned | {lost: sealed("old")}, released | {"secrets/a/b": sealed("new")})
         refused(f"leaves out {ROOT}{lost}", "--controllers-stopped")

@@ -45,6 +45,9 @@ class VolumeGuard {
                      Printable(example_), ". ", refusal));
   }
 
+  // After Run: whether a refusal only asks the user to confirm something, or to stop the controllers.
+  bool only_asks() const { return only_asks_; }
+
  private:
   // In the cluster or in the earlier state; empty if there is none.
   std::string FindErasable(const LiveCluster& cluster) {
@@ -84,6 +87,7 @@ class VolumeGuard {
       }
       if (met_unreadable_ && item->action == Action::kOverwrite) unknown = key;
     }
+    only_asks_ = true;
     if (!unknown.empty()) {
       example_ = unknown;
       return "It has changed since, and kvctl cannot read whether its claim, or that claim's owner or "
@@ -146,6 +150,7 @@ class VolumeGuard {
   std::map<std::pair<std::string, std::string>, bool> stays_;  // by key and UID
   bool met_unreadable_ = false;                                // in the check of the present volume
   std::string example_;                                        // the volume that a refusal names
+  bool only_asks_ = false;
   absl::Status status_;
 };
 
@@ -161,11 +166,14 @@ absl::Status CheckVolumes(const LiveCluster& cluster, const Selection& selection
   for (const Item& item : plan.items) {
     if (changes_object(item)) roots.insert(live.PlaceOf(item.key).root);
   }
+  absl::Status request;  // comes last, because the flag that it asks for applies to all control planes
   for (const std::string& root : roots) {
-    if (absl::Status safe = VolumeGuard(live, options, plan, root).Run(cluster, selection); !safe.ok())
-      return safe;
+    VolumeGuard guard(live, options, plan, root);
+    absl::Status safe = guard.Run(cluster, selection);
+    if (!safe.ok() && !guard.only_asks()) return safe;
+    request.Update(safe);
   }
-  return absl::OkStatus();
+  return request;
 }
 
 }  // namespace kvd::ctl::undo
