@@ -2,7 +2,7 @@
 """Runs the short process tests and the library's tests of a release on today's programs, library and Python package.
 
   run-released-tests.py                      the last release before this version (tests/conformance/lib/kvd_releases.py)
-  run-released-tests.py 0.7.0                another release, or a commit
+  run-released-tests.py 0.8.0                another release, or a commit
   run-released-tests.py --only 'tls|python'  the tests whose names match
 
 tests/released/VERSION.txt lists the checks that fail for a good reason; tests/released/README.md has its format.
