@@ -272,11 +272,12 @@ def login_without_quorum(cluster, browser):
     browser.log_in("root", "wrong")  # the right one could still succeed when the members return
     lost = ", ".join(sorted((ids[member.name] for member in others), key=lambda text: int(text, 16)))
     browser.await_text("A login needs a quorum", f"Members that it does not reach: {lost}.", without="The tab Cluster")
+    browser.await_text("The last login did not complete.")
     for member in others:
         member.start()
     for member in others:
         member.wait_healthy()
-    browser.await_text("This cluster has users.", without="quorum")
+    browser.await_text("This cluster has users.", "The last login did not complete.", without="quorum")
     assert "leader" not in browser.text().lower(), browser.text()
     keys.token = log_in(first, "root", "secret")
     keys.call("auth/disable")

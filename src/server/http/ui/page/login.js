@@ -15,7 +15,7 @@ function connectionsText(metrics) {
 export class LoginState {
   users = new Feed(() => call("auth/status", {}, WITH_LEADER), 2 * INTERVAL_MS);
   metrics = new Feed(async () => new Metrics(await page("metrics")), 2 * INTERVAL_MS);
-  refusal = null; // of the last attempt
+  refusal = null; // why the last attempt has failed
 
   // Authentication has been turned off.
   get isNeedless() {
@@ -25,7 +25,7 @@ export class LoginState {
   // The warning explains a failure of the cluster, for as long as it lasts.
   fail(error) {
     const isRefused = error instanceof CallError && !error.isUnavailable;
-    this.refusal = isRefused ? error.message : null;
+    this.refusal = isRefused ? error.message : "The last login did not complete. Try again.";
     if (!isRefused) this.users.error = error;
   }
 
