@@ -15,6 +15,16 @@
 namespace kvd::server {
 namespace {
 
+// Errors: kCancelled.
+absl::StatusOr<bool> ConfirmsQuorum(const std::vector<std::string>& urls, const Config& member,
+                                    const BootstrapEnvironment& environment) {
+  // If this member has led until now, the others first need an election, or two.
+  const Duration election = std::chrono::milliseconds(member.election_timeout_ms);
+  const absl::Status read = environment.read_with_quorum(urls, std::chrono::seconds(1) + 4 * election);
+  if (absl::IsCancelled(read)) return read;
+  return read.ok();
+}
+
 // Errors: those of BootstrapEnvironment::fetch_cluster.
 absl::StatusOr<bool> HasQuorumAt(const std::string& url, const Config& member, uint64_t cluster_id,
                                  const BootstrapEnvironment& environment) {
@@ -28,10 +38,7 @@ absl::StatusOr<bool> HasQuorumAt(const std::string& url, const Config& member, u
   if (cluster->cluster_id != cluster_id && std::ranges::count(ToStrings(member.library.join), url) == 0 &&
       !HasMemberAt(cluster->members, std::set(own.begin(), own.end())))
     return false;
-  // If this member has led until now, the others first need an election, or two.
-  const absl::Status read = environment.read_with_quorum({url}, std::chrono::seconds(1) + 4 * election);
-  if (absl::IsCancelled(read)) return read;
-  return read.ok();
+  return ConfirmsQuorum({url}, member, environment);
 }
 
 absl::Status CheckIsLost(const std::string& url, const absl::Status& error, const Config& member,
@@ -126,6 +133,9 @@ absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& ow
   if (other_side.empty()) return absl::OkStatus();
   const absl::StatusOr<std::string> quorum = FindQuorum(config, own.cluster_id, may_be_own, environment);
   if (!quorum.ok() || !quorum->empty()) return quorum.status();
+  // A member that has just lost its quorum, as in a restore of the others, still reports a leader.
+  const absl::StatusOr<bool> serves = ConfirmsQuorum(other_side, config, environment);
+  if (!serves.value_or(false)) return serves.status();
   const absl::StatusOr<RemoteCluster> theirs = environment.fetch_cluster(other_side, std::chrono::seconds(1));
   return UnlessSkipped(
       config, StartCheck::kCluster,
