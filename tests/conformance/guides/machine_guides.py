@@ -185,7 +185,7 @@ def archive(args, cluster):
     now = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
     first.run(f"kvctl undo none --to-time {now} --from /mnt/backup/kvd --dry-run", code=1)  # waits until that time is archived
     first.run("kvctl del /what --prefix")
-    undo = guide.Page("undo.md", {"app/": "/what", "2026-12-17T04:00Z": now})
+    undo = guide.Page("undo.md", {"app/": "/what/", "2026-12-17T04:00Z": now})
     first.run(undo.take("kvctl undo --prefix app/ --from"), says="created 1")
     for job in ("30 * * * * root ", "0 * * * * root "):
         first.run(page.block(job).removeprefix(job).replace("\\%", "%").replace(" /backup/", " /mnt/backup/"),
