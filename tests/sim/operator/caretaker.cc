@@ -90,7 +90,11 @@ void Caretaker::Judge(Machine& machine, const Machine::Exit& exit) {
       world_.verdict().Fail("stays out",
                             absl::StrCat(machine.name(), " has not kept its data and its removal"));
   }
-  if (machine.care.suspect) {
+  // The others can hear of a forced cluster before its step has seen it serve.
+  const bool is_replaced = std::ranges::any_of(fleet_.machines(), [](Machine& other) {
+    return other.flags.force_new_cluster && other.care.held && other.serving() != nullptr;
+  });
+  if (machine.care.suspect || is_replaced) {
     const bool rejoins_by_itself =
         kind == EndKind::kFailover ||
         (kind == EndKind::kRemoved && fleet_.is_auto() && !fleet_.has_cluster_file());

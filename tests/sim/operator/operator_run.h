@@ -35,6 +35,8 @@
 //   - A backup file does not show the revisions of earlier restores. If there was one since the file was saved,
 //     the operator passes the --bump-revision that kvutl names. A restore from the archive gets no such help, but
 //     the operator uses it only if the last restored cluster has written to the archive.
+//   - On an empty disk, only the clock leads a recovery beyond the revisions and terms of an earlier one. So with a wrong
+//     clock, the operator takes an empty disk only for the first recovery.
 //   - Until a difference is noticed, the member with the wrong database serves it. As a leader it would also put it
 //     into the archive, or into the snapshot for a member that lags. So this step has no other faults, and spares the
 //     writer of the archive. The fenced member gets `kvctl member repair`.

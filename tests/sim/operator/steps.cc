@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "operator/faults.h"
 #include "server/node/repair/repair.h"
+#include "server/recovery/replay/restored_revision.h"
 #include "server/recovery/succession.h"
 #include "storage/store.h"
 
@@ -321,7 +322,9 @@ void Steps::Recover() {
     Hold(machine);
   }
   const Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/true);
-  const bool on_empty_disk = chosen.size() == 1 && random_.Chance(0.4);
+  const auto now = server::archive::ToWallTime(world_.scheduler().clock().Wall());
+  const bool can_raise = fleet_.wanted() == 0 || server::archive::RevisionByClock(0, now) > 0;
+  const bool on_empty_disk = chosen.size() == 1 && random_.Chance(0.4) && can_raise;
   if (on_empty_disk) {
     world_.Count(Occurrence::kRecoverOnEmptyDisk);
     chosen.front()->ReplaceDisk(std::make_unique<MachineDisk>());
