@@ -18,7 +18,8 @@
 namespace kvd::ctl {
 namespace {
 
-constexpr absl::Duration kAwaitLeavers = absl::Seconds(20);  // less than a pod's default grace period
+// After a restart, members connect only when DNS has their new addresses, which it caches for 30 s. Our pods have a grace period of 60 s.
+constexpr absl::Duration kAwaitLeavers = absl::Seconds(45);
 constexpr absl::Duration kLeaversPause = absl::Milliseconds(250);
 
 // The member that all endpoints belong to.
@@ -117,7 +118,11 @@ class LeaveCommand final : public Command {
       if (Exit exit = CheckIsLeaving(session.client(), which, id); !exit.ok()) return exit;
     }
     MemberChanges changes(session.client());
-    if (const Status status = changes.Remove(id); !status.ok()) return RefusedChange(session, status);
+    // A pod ends also if its member stays, which can cost the quorum.
+    const absl::Time deadline = base::SteadyNow() + (if_scaled_down_ ? kAwaitLeavers : absl::ZeroDuration());
+    Status status = changes.Remove(id);
+    while (ErrorOf(status) == Error::kUnhealthy && base::SteadyNow() < deadline) status = changes.Remove(id);
+    if (!status.ok()) return RefusedChange(session, status);
     session.output().Set(
         {BoolNode("left", true), IdNode("id", id), IdNode("clusterId", leaving.cluster_id())});
     session.out() << "Member " << base::HexId(id) << " has left the cluster "
