@@ -1,4 +1,4 @@
-"""The steps and long tests that a release leaves out, so that it takes at most six hours. Each names the one that covers it.
+"""The steps and long tests that a release leaves out to save time. Each names the one that covers it.
 
 `make test-all` still runs them. Run one by its name when you change what only it tests, such as the Dockerfile.
 """
