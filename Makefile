@@ -47,7 +47,7 @@ test-all:
 
 # The tests that compile kvd again: packages, other compilers and systems, older releases.
 release-check:
-	$(MAKE) test-all PARTS="systems release"
+	$(MAKE) test-all PARTS="compilers systems release"
 
 # The programs name the commit at which CMake last ran, and published results repeat it.
 .PHONY: name-commit

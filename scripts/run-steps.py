@@ -52,7 +52,7 @@ SUBJECTS = {
     "search": ("src", "proto", "tools", "tests/fuzz", "tests/sim"),
 }
 # They take hours, or write files of the repository.
-ONLY_FOR_A_RELEASE = ("profile", "search", "scale", "systems", "dist", "release", "proof", "bench")
+ONLY_FOR_A_RELEASE = ("profile", "search", "scale", "compilers", "systems", "dist", "release", "proof", "bench")
 # The flags of kvd-sim for each mode. No other step has found as many faults, and most of them in the first mode.
 SIMULATIONS = {
     "cluster": ["--seeds=2000"],

@@ -105,7 +105,7 @@ kvd_conformance_test(unfit_systems 100)
 kvd_conformance_test(newest_openssl 900)
 kvd_long_tests(packages conformance_ service_file)
 kvd_long_tests(clients conformance_ slow_transfers_long)
-kvd_long_tests(systems conformance_ newest_openssl)
+kvd_long_tests(compilers conformance_ newest_openssl)
 kvd_conformance_test(kvctl_tools 200 short)
 kvd_conformance_test(kvctl_tools 400 long)
 kvd_conformance_test(python_etcd3 300)
@@ -397,7 +397,8 @@ kvd_long_tests(packages conformance_ package_scripts own_service_takeover own_se
 kvd_long_tests(endurance conformance_ digest_check_long digest_check_etcd)
 kvd_long_tests(first-run conformance_ empty_root container_image_dist debian_package_fresh library_install_wheel)
 kvd_long_tests(systems conformance_ arm64 container_image_dockerfile debian_package_upgrade
-  library_install_git library_install_cmake library_install_debian13 library_install_conda)
+  library_install_git library_install_cmake)
+kvd_long_tests(compilers conformance_ library_install_debian13 library_install_conda)
 set_property(TEST conformance_arm64 conformance_debian_package_upgrade PROPERTY RESOURCE_LOCK build/dist)
 
 kvd_allow_for_sanitizers()
