@@ -175,7 +175,7 @@ func TestRound(t *testing.T) {
 	var snapshots, absences, events int
 	for _, m := range r.members {
 		m.end(syscall.SIGKILL)
-		logs = append(logs, logWithoutAlarmLists(m))
+		logs = append(logs, logForChecker(m))
 		snapshots, absences = snapshots+m.logged(applied), absences+m.logged(outOfService)
 	}
 	for _, one := range history {
@@ -205,13 +205,17 @@ func TestRound(t *testing.T) {
 	}
 }
 
-// kvd marks places in its log with a request for the list of alarms, and the suite's reader panics on that.
+// The suite's reader panics on two requests that change no key: the list of alarms, with which kvd marks places in its log, and
+// the checkpoints of leases.
 // Returns a directory with a copy of the log in which those entries are empty.
-func logWithoutAlarmLists(m *member) string {
+func logForChecker(m *member) string {
 	state, entries, err := report.ReadWAL(zap.NewNop(), m.logDisk+"/data")
 	for _, entry := range must(entries, err) {
 		var request etcdserverpb.InternalRaftRequest
-		if proto.Unmarshal(entry.Data, &request) == nil && request.Alarm != nil && request.Alarm.Action == etcdserverpb.AlarmRequest_GET {
+		if proto.Unmarshal(entry.Data, &request) != nil {
+			continue
+		}
+		if request.LeaseCheckpoint != nil || request.Alarm != nil && request.Alarm.Action == etcdserverpb.AlarmRequest_GET {
 			entry.Data = nil
 		}
 	}
