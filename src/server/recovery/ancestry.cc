@@ -107,6 +107,7 @@ void Ancestry::Add(const Ancestry& other) {
   }
   is_elsewhere = is_elsewhere || other.is_elsewhere;
   home_urls.insert(other.home_urls.begin(), other.home_urls.end());
+  listed_at_dropped.insert(other.listed_at_dropped.begin(), other.listed_at_dropped.end());
   revision = std::max(revision, other.revision);
   term = std::max(term, other.term);
   // With fewer than three voters, an earlier recovery may be unfinished.
@@ -124,6 +125,11 @@ void Ancestry::Add(const Succession& succession) {
       .is_elsewhere = succession.is_elsewhere()});
   home_urls.insert(succession.home_urls().begin(), succession.home_urls().end());
   epochs.insert(succession.originals().begin(), succession.originals().end());
+  if (!succession.is_elsewhere()) return;
+  listed_at_dropped.insert(succession.originals().begin(), succession.originals().end());
+  for (const Succession::Claim& claim : succession.claims()) {
+    if (claim.counts_at_dropped().empty()) listed_at_dropped.insert(claim.history());
+  }
 }
 
 void Ancestry::Add(const FailoverRecord& record) {

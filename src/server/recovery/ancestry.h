@@ -36,6 +36,9 @@ struct Ancestry {
   int64_t voters = 0;                    // as in Succession
   bool is_elsewhere = false;             // likewise
   std::set<std::string> home_urls = {};  // likewise, but also without is_elsewhere
+  // Those of `epochs` and `superseded` that a restore has listed on a machine which its source had dropped.
+  // It may have been a rehearsal.
+  std::set<uint64_t> listed_at_dropped = {};
   bool has_lost_id = false;     // no fact shows the ID of the member's own cluster; Add leaves it alone
   kvdpb::Standing source = {};  // epoch and record of the backup that is restored; Add leaves it alone
 };

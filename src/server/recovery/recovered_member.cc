@@ -122,6 +122,10 @@ Ancestry AncestryOf(const Config& member, const Evidence& evidence, std::vector<
   if (own_urls.empty()) own_urls = ToStrings(member.advertise_peer_urls);
   if (!ancestry.epochs.empty() && !IsAtHome(own_urls, evidence, is_own)) {
     ancestry.is_elsewhere = true;
+    if (Intersect(own_urls, of_source.peer_urls)) {
+      ancestry.listed_at_dropped.insert(ancestry.epochs.begin(), ancestry.epochs.end());
+      ancestry.listed_at_dropped.insert(ancestry.superseded.begin(), ancestry.superseded.end());
+    }
     // The new machines of a cluster may go back to a backup from before its move.
     const std::set<std::string>& beside = evidence.old_data.home_urls;
     ancestry.home_urls = Intersect(own_urls, beside) ? beside : std::set<std::string>();
@@ -155,7 +159,10 @@ Succession InheritedSuccession(const Ancestry& ancestry) {
   succession.set_is_elsewhere(ancestry.is_elsewhere);
   for (auto epoch = ancestry.superseded.rbegin();
        epoch != ancestry.superseded.rend() && succession.claims_size() < kMostEpochs; ++epoch) {
-    succession.add_claims()->set_history(*epoch);
+    Succession::Claim& claim = *succession.add_claims();
+    claim.set_history(*epoch);
+    if (ancestry.is_elsewhere && !ancestry.listed_at_dropped.contains(*epoch))
+      claim.set_counts_at_dropped("yes");
   }
   for (const std::string& url : ancestry.peer_urls) {
     succession.add_peer_urls(url);

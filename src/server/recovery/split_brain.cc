@@ -34,6 +34,15 @@ bool CallsAsVoter(const Standing& member, const Standing& called) {
   return false;
 }
 
+// Once a cluster has moved to other machines, all its recoveries count as elsewhere. A take-back differs from a
+// rehearsal in that it is no restore on a dropped machine, and has no data of `epoch`.
+bool MayBeRehearsal(const Succession& record, uint64_t epoch) {
+  const auto claim = std::ranges::find(record.claims(), epoch, &Succession::Claim::history);
+  return record.is_elsewhere() &&
+         (claim == record.claims().end() || claim->counts_at_dropped().empty() ||
+          std::ranges::count(record.ancestors(), epoch, &kvdpb::Stretch::history) > 0);
+}
+
 }  // namespace
 
 bool MustShutDown(const Standing& own, const Standing& other, std::string_view responds_at) {
@@ -49,9 +58,7 @@ bool MustShutDown(const Standing& own, const Standing& other, std::string_view r
     return false;
   if (std::ranges::count(own.member_urls(), responds_at) > 0) return true;
   // A machine that this cluster has dropped may have become the spare one for a rehearsal.
-  return std::ranges::count(ours.peer_urls(), responds_at) > 0 &&
-         !(theirs.is_elsewhere() &&
-           std::ranges::count(theirs.ancestors(), own.history(), &kvdpb::Stretch::history) > 0);
+  return std::ranges::count(ours.peer_urls(), responds_at) > 0 && !MayBeRehearsal(theirs, own.history());
 }
 
 bool AreRivals(const Standing& own, const Standing& other) {

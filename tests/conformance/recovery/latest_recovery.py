@@ -8,6 +8,8 @@ wiped: a member that has lost its data, and boots first with a forgotten flag, i
 barred: a side without a leader does not start beside a recovery that does not know it.
 removed: `member remove` disarms an abandoned successor, also in a cluster that was recovered before.
 retired: a rehearsal on a machine that a recovery has dropped stops nobody, also when it is repeated or forced.
+inherited: nor does one whose source only knows of the cluster's epoch: an archive at an earlier point, or the backup of a copy.
+inherited_after_move: the same in a cluster that was recovered on a new machine.
 lured: a member without data does not join a rehearsal by itself.
 settled: after a recovery at other addresses, a later one admits the new machines, and still no old one.
 sandbox: a rehearsal that advertises the address of a member stops nobody, also while that member is down.
@@ -25,8 +27,8 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, wait_until
-from lib.recoveries import (BARRED, PATIENCE, await_report, check_foresees, exits_with, history_of, kvutl, listing, recover, save,
-                            start)
+from lib.recoveries import (BARRED, PATIENCE, await_archive, await_report, check_foresees, exits_with, history_of, kvutl, listing,
+                            recover, save, start, with_archive)
 
 FORCE = "--force-new-cluster"
 MEETING = 3  # seconds; members of two sides that reach each other have judged by then
@@ -235,6 +237,59 @@ def retired(args):
             former.kill()
 
 
+def inherited(args, has_moved=False):
+    cluster, _, archive = with_archive(args, 3)
+    with cluster:
+        production, former, staging = cluster.members
+
+        def recover_production(*source):
+            recover(args, production, *source, settings)
+            start(production)
+            cluster.kvctl("put", "later", "write")
+            return await_archive(args, production, archive)
+
+        def rehearse(*source):
+            shutil.rmtree(former.data_dir)
+            own_backup = f"{cluster.directory}/rehearsal.db"
+            for words in source, source, [own_backup]:
+                recover(args, former, *words, settings)
+                start(former)
+                cluster.kvctl("snapshot", "save", own_backup, endpoint=former)
+                start(production)
+                await_report(production, former)
+                kill(former, production)
+
+        cluster.kvctl("put", "precious", "data")
+        await_archive(args, production, archive)
+        kill(*cluster.members)
+        if has_moved:
+            production = cluster.spare("new")
+            cluster.members.insert(0, production)
+        settings = listing(*cluster.members)
+        production.extra_args = [settings]
+        former.extra_args = staging.extra_args = ["--backup-to=", "--initial-cluster-state=existing"]
+        earlier = recover_production(archive)
+        production.kill()
+        recover_production(archive)
+        production.kill()
+        rehearse(archive, f"--to-revision={earlier}")
+        testing.step("the archive lists an epoch that began after the restored point")
+
+        shutil.rmtree(staging.data_dir)
+        shutil.copytree(production.data_dir, staging.data_dir)
+        staging.extra_args = [*staging.extra_args, settings, FORCE, "--skip-start-checks=leader"]
+        start(staging)
+        backup = f"{cluster.directory}/staging.db"
+        cluster.kvctl("snapshot", "save", backup, endpoint=staging)
+        staging.kill()
+        rehearse(backup)
+        testing.step("a forced copy has the record of its original")
+
+
+def inherited_after_move(args):
+    inherited(args, has_moved=True)
+
+
 def lured(args):
     with Cluster(args.implementation, 3, ["--initial-cluster-state=auto"]) as cluster:
         emptied, *others = production = list(cluster.members)
@@ -426,8 +481,8 @@ def beside(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, retried, crashed, kept, wiped, barred, removed, retired, lured,
-                                                  settled, sandbox, clone, moved, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, retried, crashed, kept, wiped, barred, removed, retired, inherited,
+                                                  inherited_after_move, lured, settled, sandbox, clone, moved, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

@@ -120,6 +120,30 @@ TEST(SuccessionAfter, RecoveryAtOtherAddresses_AndEachLaterOne_AreMarkedAsElsewh
   }
 }
 
+TEST(SuccessionAfter, EpochThatARestoreOnADroppedMachineHasListed_NeverCountsAtADroppedAddress) {
+  const auto counting_after_two_failovers = [](bool is_dropped, bool is_copy) {
+    const Config spare = MemberOf("a=http://spare:1,b=http://b:1");
+    const std::vector<std::string> own = {"http://spare:1"};
+    Evidence evidence = BackupOf(MemberOf("a=http://a:1,b=http://b:1"));
+    if (is_dropped) evidence.source.ancestry.peer_urls.insert(own[0]);
+    Succession record;
+    record.ParseFromString(
+        FirstStateOfRecoveredMember(AncestryOf(spare, evidence), 9, 0, kYear2027, 1, is_copy)->succession);
+    const uint64_t restored = record.history();
+    for (const uint64_t epoch : {3, 4})
+      record = SuccessionAfter(AncestryOfFailover(spare, 7, {}, record, own, own), epoch, 100);
+    EXPECT_THAT(SupersededIn(record), ElementsAre(1, 2, 3, restored));
+    std::set<uint64_t> counting;
+    for (const Succession::Claim& claim : record.claims()) {
+      if (!claim.counts_at_dropped().empty() && claim.history() != restored) counting.insert(claim.history());
+    }
+    return counting;
+  };
+  EXPECT_THAT(counting_after_two_failovers(/*is_dropped=*/true, /*is_copy=*/false), ElementsAre(3));
+  EXPECT_THAT(counting_after_two_failovers(/*is_dropped=*/true, /*is_copy=*/true), ElementsAre(3));
+  EXPECT_THAT(counting_after_two_failovers(/*is_dropped=*/false, /*is_copy=*/false), ElementsAre(1, 2, 3));
+}
+
 TEST(FirstStateOfRecoveredMember, Copy_SupersedesOnlyWhatARecoveryHas) {
   const Config real = MemberOf("a=http://a:1,b=http://b:1");
   const auto record_of_copy = [&real](const Config& member) {

@@ -84,10 +84,13 @@ TEST(MustShutDown, OnlyAResponseAtAnOwnAddressCounts) {
   EXPECT_TRUE(BothReport(with_new_voter, Recovered(2, {"c"}, {1}))) << "no member has run there";
 }
 
-TEST(MustShutDown, AtADroppedAddress_NotForARehearsalWithTheOwnData) {
+TEST(MustShutDown, AtADroppedAddress_NotForARehearsal) {
   const Side own = Recovered(2, {"a"}, {1});
   Side other = Recovered(3, {"b"}, {1, 2});
   other.mutable_succession()->set_is_elsewhere(true);
+  EXPECT_TRUE(BothReport(own, other)) << "from an earlier point of the archive";
+  for (Succession::Claim& claim : *other.mutable_succession()->mutable_claims())
+    claim.set_counts_at_dropped("b");
   EXPECT_THAT(Stopped(own, other), ElementsAre(2)) << "a take-back in a cluster that has moved";
   *other.mutable_succession()->add_ancestors() = LineageOf(own).back();
   EXPECT_TRUE(BothReport(own, other));
