@@ -192,6 +192,12 @@ Ancestry AncestryOfFailover(const Config& member, uint64_t cluster_id, const Fai
   evidence.old_data.Add(Ancestry{.cluster_id = cluster_id, .peer_urls = {known_at.begin(), known_at.end()}});
   evidence.old_data.Add(record);
   evidence.old_data.Add(earlier);
+  // A side that this member takes back does not weaken the claims that it has had itself.
+  Ancestry before;
+  before.Add(earlier);
+  for (const uint64_t epoch : before.superseded) {
+    if (!before.listed_at_dropped.contains(epoch)) evidence.old_data.listed_at_dropped.erase(epoch);
+  }
   return AncestryOf(member, evidence, own_urls);
 }
 

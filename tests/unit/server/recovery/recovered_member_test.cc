@@ -144,6 +144,21 @@ TEST(SuccessionAfter, EpochThatARestoreOnADroppedMachineHasListed_NeverCountsAtA
   EXPECT_THAT(counting_after_two_failovers(/*is_dropped=*/false, /*is_copy=*/false), ElementsAre(1, 2, 3));
 }
 
+TEST(AncestryOfFailover, TakeBackOfARehearsal_KeepsOwnClaims_AndMakesNoneOfTheRehearsalCount) {
+  const std::vector<std::string> own = {"http://a:1"};
+  FailoverRecord record;
+  record.mutable_standing()->set_history(4);
+  *record.mutable_standing()->mutable_succession() =
+      SuccessionAfter({.epochs = {1, 3}, .is_elsewhere = true, .listed_at_dropped = {1, 3}}, 4, 100);
+  const auto listed = [&](const Ancestry& earlier) {
+    return AncestryOfFailover(MemberOf("a=http://a:1"), 7, record, SuccessionAfter(earlier, 2, 50), own, own)
+        .listed_at_dropped;
+  };
+  EXPECT_THAT(listed({.epochs = {1}}), ElementsAre(3));
+  EXPECT_THAT(listed({.epochs = {1}, .is_elsewhere = true}), ElementsAre(3));
+  EXPECT_THAT(listed({.epochs = {1}, .is_elsewhere = true, .listed_at_dropped = {1}}), ElementsAre(1, 3));
+}
+
 TEST(FirstStateOfRecoveredMember, Copy_SupersedesOnlyWhatARecoveryHas) {
   const Config real = MemberOf("a=http://a:1,b=http://b:1");
   const auto record_of_copy = [&real](const Config& member) {
